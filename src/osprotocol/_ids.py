@@ -8,7 +8,7 @@ import re
 from typing import TYPE_CHECKING
 
 from osprotocol import _limits
-from osprotocol.errors import InvalidNameError
+from osprotocol.errors import InvalidNameError, InvalidOptionError
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -125,6 +125,18 @@ def check_name(value: str, what: str) -> str:
         InvalidNameError: empty, too long, or with characters outside ASCII letters, digits and ``_ . : -``.
     """
     return _check(value, what, _limits.NAME_CHARACTERS, _NAME_PATTERN, "ASCII letters, digits and _ . : -")
+
+
+def check_queue(name: str, option: str) -> str:
+    """Return the name of a queue.
+
+    Raises:
+        InvalidOptionError: it is not a name.
+    """
+    try:
+        return check_name(name, "queue name")
+    except InvalidNameError as error:
+        raise InvalidOptionError(option, str(error)) from None
 
 
 def _check(value: object, what: str, characters: int, pattern: re.Pattern[str], allowed: str) -> str:

@@ -16,7 +16,7 @@ from osprotocol import _compat, _limits
 from osprotocol._client import current
 from osprotocol._client.current import Target, default_address
 from osprotocol._clock import Clock, SystemClock
-from osprotocol._definition.queues import chosen_queues
+from osprotocol._definition.queues import chosen_queues, warn_of_undeclared
 from osprotocol._extras import require_extra
 from osprotocol._ids import Ids
 from osprotocol._platform import check_embedded, is_windows
@@ -61,7 +61,7 @@ def connect(
             otherwise the nearest ``.osp/runs.db`` in the working directory or a parent, or a new one in the working
             directory.
         worker: whether this process also executes runs of the workflows that it has imported.
-        queues: the queues whose workflows the worker executes. Default: ``default``, for workflows without a queue.
+        queues: the queues whose runs the worker executes. Default: ``default``, for workflows without a queue.
         concurrency: how many runs execute at the same time. Waiting runs do not count.
         grace: the grace period: seconds, or a timedelta, that running steps get to finish when the client closes.
         durability: ``full`` (committed results survive a power loss), ``normal`` (they survive a process crash; after a
@@ -138,7 +138,8 @@ def connect_hooked(
         from osprotocol._engine.signals import stop_on_sigterm
 
         serves_all = purpose == "test" and queues is None
-        served = None if serves_all else chosen_queues(queues, known_queues(), "queues")
+        served = None if serves_all else chosen_queues(queues, "queues")
+        warn_of_undeclared(served or frozenset(), known_queues())
         shown, path, backend, time = _backend_of(address, here)
         client._target = Target(address if address is not None and is_postgres(address) else f"sqlite:{path}")
         engine = EmbeddedEngine(

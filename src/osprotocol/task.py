@@ -144,6 +144,8 @@ def task(
     process: bool = False,
     transaction: Callable[[], Any] | str | None = None,
     queue: str | None = None,
+    expires: timedelta | float | None = None,
+    keep: timedelta | float | None = None,
     schedule: str | timedelta | None = None,
     zone: str | tzinfo | None = None,
     version: str | None = None,
@@ -167,7 +169,7 @@ def task(function: Any = None, /, **settings: Any) -> Any:
     Args:
         function: the function, if the decorator has no parentheses.
         **settings: the options of `step`, such as `retry` and `timeout`, which apply to each attempt of the function;
-            and the other options of `workflow`, such as `name`, `title`, `queue`, `schedule` and `limit`.
+            and the other options of `workflow`, such as `name`, `title`, `queue`, `keep`, `schedule` and `limit`.
 
     Survives a crash: the run. A function that was interrupted runs again, unless it has `at_most_once`.
 

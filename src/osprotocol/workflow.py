@@ -45,6 +45,7 @@ from osprotocol.errors import (
     UsageError,
     WorkflowDefinitionError,
 )
+from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import Connection, RunOptions, no_options, refuse_connection
 from osprotocol.protocol.timeout import Timeout
@@ -381,6 +382,7 @@ class Workflow(Generic[P, R]):
         options: RunOptions | None = None,
         strict: bool = False,
         queue: str | None = None,
+        keep: timedelta | float | None = None,
         schedule: str | timedelta | None = None,
         zone: str | tzinfo | None = None,
     ) -> None:
@@ -397,7 +399,8 @@ class Workflow(Generic[P, R]):
         self._check(function)
         first = self._first_argument
         self._title = None if title is None else _title("workflow.title", title, function, self._annotations, first)
-        self.queue = queue_name(queue)
+        self.queue = queue_name(self.options.queue if queue is None else queue)
+        self._keep_ms = span_ms(keep, f"{self.name}.keep")
         self.schedule = declared_rule(self.name, schedule, zone, parameters_of(function)[first:])
 
     def _check(self, function: Callable[..., Any]) -> None:
@@ -493,6 +496,8 @@ class Workflow(Generic[P, R]):
         *,
         key: str | UUID | None = None,
         start_at: datetime | timedelta | float | None = None,
+        expires: datetime | timedelta | float | None = None,
+        queue: str | None = None,
         timeout: Timeout | timedelta | float | None = None,
         retry: Retry | int | None = None,
         cancel: Cancel | None = None,
@@ -513,6 +518,8 @@ class Workflow(Generic[P, R]):
             key: the idempotency key. Starting again with the same key and arguments returns the same run; with
                 different arguments, it raises `IdempotencyConflictError`.
             start_at: when the run starts: a datetime with a time zone, or seconds or a timedelta from now.
+            expires: a time like `start_at`. A run that has not begun by then is cancelled, with the reason ``expired``.
+            queue: only workers of this queue execute the run, whatever the queue of the workflow.
             timeout: time limit of each attempt: seconds, a timedelta or a `Timeout`.
             retry: the number of retries, or a `Retry`.
             cancel: options for the cancellation, such as cleanup time and callbacks.
@@ -537,7 +544,7 @@ class Workflow(Generic[P, R]):
         given: dict[str, Any] = {"key": key, "timeout": timeout, "retry": retry, "cancel": cancel, "labels": labels}
         given |= {"start_at": start_at, "limit": limit, "head_start": head_start, "budget": budget}
         given |= {"connection": connection, "by": by, "on_status_change": on_status_change}
-        given |= {"on_complete": on_complete, "on_failed": on_failed}
+        given |= {"on_complete": on_complete, "on_failed": on_failed, "expires": expires, "queue": queue}
         self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
         changed.run_options = run_options("with_options", options or self.run_options, given)
@@ -576,6 +583,8 @@ def workflow(
     title: str | None = None,
     strict: bool = False,
     queue: str | None = None,
+    expires: timedelta | float | None = None,
+    keep: timedelta | float | None = None,
     schedule: str | timedelta | None = None,
     zone: str | tzinfo | None = None,
     options: RunOptions | None = None,
@@ -607,6 +616,7 @@ def workflow(function: Any = None, /, **settings: Any) -> Any:
         strict: raise an error instead of a warning if the workflow awaits anything other than a context operation, or
             if storing a value would lose part of it.
         queue: only workers of this queue execute its runs. Default: ``default``.
+        keep: seconds, or a timedelta. Workers delete each run, with its child runs, this long after its end.
         schedule: when to start runs: a five-field cron expression, a name such as ``@daily``, or a timedelta.
         zone: the time zone of the schedule. Default: UTC.
 

@@ -12,7 +12,7 @@ from osprotocol import blocking, connect, task
 from osprotocol._blocking import direct
 from osprotocol._blocking.call import Call
 from osprotocol._postgres.connection import Connection
-from osprotocol.errors import IdempotencyConflictError, RunFailedError
+from osprotocol.errors import IdempotencyConflictError, RunFailedError, RunNotFoundError
 from tests.postgres import test_blocking
 
 url = test_blocking.url
@@ -127,3 +127,10 @@ def test_a_handle_keeps_the_status_of_a_run_that_was_deleted_after_its_result(ru
     run.result()
     runs.delete(run.id)
     assert run.status == "completed"
+
+
+def test_a_handle_that_is_first_used_after_its_run_was_deleted_says_so(url, runs):
+    run = finish(url, runs.start(share, 1))
+    runs.delete(run.id)
+    with pytest.raises(RunNotFoundError, match="does not exist any more: keep="):
+        run.refresh()

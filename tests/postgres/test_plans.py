@@ -20,7 +20,7 @@ UNION ALL SELECT indexrelname, idx_scan FROM pg_stat_all_indexes WHERE schemanam
 """
 _TABLES = ("runs", "journal", "requests")
 _INDEXES = (
-    *("runs_ready", "runs_unfinished", "runs_workflow", "runs_unsuccessful", "runs_failed", "runs_ended"),
+    *("runs_lane", "runs_unfinished", "runs_workflow", "runs_unsuccessful", "runs_failed", "runs_ended"),
     *("requests_open", "journal_pkey"),
 )
 

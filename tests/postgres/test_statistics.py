@@ -52,10 +52,11 @@ _EXPLAIN = "-csession_preload_libraries=auto_explain " + " ".join(
     for setting in ("min_duration=0", "analyze=on", "buffers=on", "timing=off", "nested_statements=on", "format=json")
 )
 _OLDER = "SELECT FROM pg_stat_activity WHERE xact_start < %s AND application_name = 'osprotocol'"
-_FINISHED = "status, ended_at, line, placed_at", "'completed', 1, 'planned_limited', 1"
+_FINISHED = "status, ended_at, line, placed_at, keep_us", f"'completed', 1, 'planned_limited', 1, {_FAR}"
 _UNFINISHED = (
     ("status, ready_at, idempotency_key", "'pending', n, n"),
     ("status, ready_at, parent", "'pending', n, 1"),
+    ("status, ready_at, queue, expires_at", f"'pending', n, 'other', {_FAR}"),
     ("status, line", "'pending', 'other'"),
     ("status, line, placed_at", "'awaiting', 'other ' || n, 1"),
     ("status, wake_at, due_at, line", f"'pending', {_FAR}, {_FAR}, 'planned_limited'"),
@@ -135,6 +136,7 @@ async def work(client: Client) -> None:
     with pytest.raises(RunError):
         await (await failed.retry()).result
     await client.delete(run.id)
+    await reach(await client.start(asking.with_options(queue="other", expires=0.001)), "cancelled")
 
 
 @contextlib.asynccontextmanager
@@ -178,6 +180,7 @@ def add_backlog(owner: Any) -> None:
     with owner.transaction():
         for number, kind in enumerate((*_UNFINISHED, _FINISHED)):
             add_runs(owner, kind, 1 + number * BACKLOG, BACKLOG)
+        owner.execute("UPDATE runs SET workflow = 'planned_asking' WHERE queue = 'other' AND ended_at IS NULL")
         owner.execute(_OTHER_ROWS.format(keys=f"generate_series(1, {BACKLOG}) AS n", far=_FAR))
 
 

@@ -138,7 +138,7 @@ def waiting(store, count, workflows=("a", "b", "c")):
 
 def search(connection, most):
     connection.begin()
-    [(runs, has_more, _)] = connection.rows("ready_runs", ('["a", "b"]', 0, 0, "[]", most))
+    [(runs, has_more, _)] = connection.rows("ready_runs", ('["a", "b"]', 0, 0, "[]", most, "[]", "[]"))
     return sorted(key for _, key in json.loads(runs)), has_more
 
 
@@ -150,7 +150,7 @@ def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url):
         table = f"{store.address.schema}.runs"
         transaction.connection.begin()
         [(before,)] = transaction.rows(read, table)
-        transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 4)
+        transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 4, "[]", "[]")
         transaction.apply(transaction._locked[0], c.Claim(1))
         transaction.connection.execute(*transaction.last_statement(is_synced=False))
         [(after,)] = transaction.rows(read, table)
@@ -187,7 +187,7 @@ async def test_runs_that_were_locked_and_not_claimed_are_announced_again(url):
         waiting(first, 3)
         await until(lambda: second.ready >= 3)
         before = second.ready
-        commit(first, lambda transaction: transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 9))
+        commit(first, lambda transaction: transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 9, "[]", "[]"))
         await until(lambda: second.ready == before + 2)
 
 

@@ -16,6 +16,7 @@ from osprotocol import __version__, _limits, connect
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
+from tests.processes.waiting import until as eventually
 from tests.releases import catalog, databases
 from tests.releases.programs.scenario import asked, until
 from tests.releases.rolling import flows
@@ -211,3 +212,23 @@ async def test_a_backup_and_a_move_keep_the_format(old, server, tmp_path):
         assert file.execute(query).fetchall() == [(NEWEST_FORMAT, 0)]
     databases.osp(catalog.ROOT, "move", path, moved)
     assert sql(moved, query) == sql(old.url, query)
+
+
+@pytest.mark.parametrize("options", [{"queue": "default"}, {"expires": 3_600}])
+async def test_it_reads_but_leaves_a_run_with_a_newer_option_from_the_callers_transaction(old, options):
+    async with only_old(old):
+        async with await psycopg.AsyncConnection.connect(old.url.partition("?")[0]) as connection:
+            run = await flows.plain.with_options(connection=connection, **options).start(False)
+        assert [old.do(verb, run.id) for verb in ("pause", "resume")] == [None, None]
+        assert await (await flows.plain.start(False)).result != __version__
+    assert await result_of(old, run.id) == __version__
+
+
+async def test_it_leaves_the_ticks_of_a_schedule_with_a_newer_option(old):
+    async with only_old(old) as client:
+        for name, flow in (("new", flows.plain.with_options(queue="default")), ("old", flows.plain)):
+            await client.schedule(name, timedelta(seconds=1), flow.create_run(False))
+        await eventually(lambda: sql(old.url, "SELECT 1 FROM schedules WHERE name = 'old' AND run IS NOT NULL"))
+        new, _ = [one.info for one in await client.schedules()]
+    sql(old.url, "DELETE FROM schedules")
+    assert (new.workflow, new.missed, new.last_run) == (flows.plain.name, 0, None)

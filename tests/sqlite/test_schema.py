@@ -29,6 +29,7 @@ from tests.store.stores import commit, insert_old, open_store, starting
 
 # What may look at every row, and why that is fine.
 ALLOWED_SCANS = {
+    "count_by_chosen_queue": "only the index of unfinished runs, as count_runs",
     "attention_below": "only the index of open attention requests, which is short",
     "orphans": "only the index of what is owned, which is short",
     "living_workers": "a table of processes, cleaned at each join",
@@ -144,7 +145,8 @@ def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str) ->
             connection.execute(QUERIES["insert_run"], row_of(decide(None, start, key).state))
         connection.set_progress_handler(lambda: bool(counted.append(1)), 1)
         selected = ('["flow1"]',) if name == "ready_children" else ()
-        runs, has_more, _ = connection.execute(QUERIES[name], ('["flow0", "flow2"]', 0, 0, "[3]", 3, *selected)).get
+        names = '["flow0", "flow2"]'
+        runs, has_more, _ = connection.execute(QUERIES[name], (names, 0, 0, "[3]", 3, "[]", names, *selected)).get
         assert ([key for _, key in json.loads(runs)], has_more) == ([2, 5, 6], 1)
         return len(counted)
 

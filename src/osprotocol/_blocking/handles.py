@@ -71,18 +71,19 @@ class BlockingExecution(ExecutionMirror[R_co]):
     async def _source(self, client: Client) -> Execution[R_co]:
         if self._error is not None:
             raise self._error
-        if self._started is not None and not self._held:
-            attached = await self._started[1].attach(engine_of(client), self._workflow)
-            if attached is not None and not self._held:
-                self._hold(attached)
-        if not self._held or engine_of(self._held[0]) is not engine_of(client):  # after a commit, a fork or a close
-            try:
+        try:
+            if self._started is not None and not self._held:
+                attached = await self._started[1].attach(engine_of(client), self._workflow)
+                if attached is not None and not self._held:
+                    self._hold(attached)
+            if not self._held or engine_of(self._held[0]) is not engine_of(client):  # after a commit, a fork or a close
                 found = client.get(self._id) if self._workflow is None else client.get(self._id, self._workflow)
                 self._hold(await found)
-            except RunNotFoundError:
-                if self._is_committed:
-                    raise
+        except RunNotFoundError as error:
+            if not self._is_committed:
                 raise UncommittedRunError(self._id) from None
+            vars(error)["_text"] = "run {run_id!r} does not exist any more: keep=, a prune or a person has deleted it"
+            raise
         return self._held[0]
 
     @property

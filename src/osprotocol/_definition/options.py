@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cache
 from inspect import Parameter
 from typing import Any
@@ -19,9 +19,9 @@ from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.protocol.timeout import Timeout
 
-_SETTINGS = ("name", "version", "title", "options", "strict", "queue", "schedule", "zone")
+_SETTINGS = ("name", "version", "title", "options", "strict", "queue", "keep", "schedule", "zone")
 _RUN_OPTIONS = (
-    "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget",
+    "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget", "expires",
     "on_status_change", "on_complete", "on_failed"
 )  # fmt: skip
 _INSTEAD_OF_CELERY_OPTION = {
@@ -32,7 +32,7 @@ _INSTEAD_OF_CELERY_OPTION = {
     "soft_time_limit": "write timeout=60, and check current_step().cancelled",
     "rate_limit": "write limit=Limit(starts=10, per=60)",
     "acks_late": "remove it: a task runs again if its worker dies",
-    "ignore_result": "remove it, and return None",
+    "ignore_result": "write keep=0, and return None",
 }
 
 
@@ -171,6 +171,8 @@ def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -
         changes["head_start_ms"] = span_ms(changes.pop("head_start"), f"{owner}.head_start")
     if isinstance(changes.get("start_at"), int | float | str):
         changes["start_at"] = given_span(changes["start_at"], f"{owner}.start_at")
+    if "expires" in changes and not isinstance(changes["expires"], datetime):
+        changes["expires"] = given_span(changes["expires"], f"{owner}.expires", "seconds, a timedelta or a datetime")
     if "key" in changes:
         changes["idempotency_key"] = changes.pop("key")
     return replace(options, **changes) if changes else options

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable
+from itertools import chain
 
 from osprotocol._engine.listeners import Listeners
 from osprotocol._engine.views.snapshots import StoredUpdate
@@ -70,8 +71,9 @@ class ChangeRouter(Interest):
             return True
         return self.listeners.has_unfinished()
 
-    def workflows(self) -> Iterable[str]:
-        return (name for name, one in known_workflows().copy().items() if self._worker.serves(one))
+    def workflows(self) -> Iterable[str] | None:
+        names = (name for name, one in known_workflows().copy().items() if self._worker.serves(one))
+        return None if self._worker.queues is None else chain(names, self._worker.queues)
 
     def watch(self, key: int, listener: Listener | None) -> None:
         """Call a listener with each update of a run, and start following other processes' commits."""
@@ -120,6 +122,8 @@ class ChangeRouter(Interest):
         for key, change in changes.items():
             if change.state.due_at is not None and self._worker.accepts:
                 self._timers.note(change.state.due_at)
+            if (change.state.expires_at or change.state.keep_us) and self._worker.accepts:
+                self._timers.note(change.state.timer_at)
             if key in self._outdated:
                 self._rewind(key, change)
             elif key in self.listeners:

@@ -165,7 +165,7 @@ class EmbeddedEngine:
         )
         self.shutdown = Shutdown(self.worker, grace_ms / 1_000)
         self.callbacks = self.worker.callbacks
-        self.timers = DueTimers(self.worker, self.writer, self.clock)
+        self.timers = DueTimers(self.worker, self.writer, self.clock, lambda: self.router.notify_deleted())
         self.notices = Alerts()
         self.reporter = AlertReporter(self.store, self.readers, self.clock, self.notices, queues)
         self._spans = RunSpans(self.clock, self.writer.errors)
@@ -280,8 +280,8 @@ class EmbeddedEngine:
             reject_functions(options)
         else:
             self._membership.before_start(defined.name)
-            if self.worker.queues is not None and defined.queue not in self.worker.queues:
-                reject_functions(options, defined.queue)
+            if options is not None and options.has_functions:
+                self.worker.check_options(defined, options)
         who = acting.get()
         start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
         if options is not None and options.connection is not None:
@@ -318,8 +318,8 @@ class EmbeddedEngine:
         self._check_open()
         if is_many or self._membership is None:
             reject_functions(options)
-        elif self.worker.queues is not None and workflow.queue not in self.worker.queues:
-            reject_functions(options, workflow.queue)
+        else:
+            self.worker.check_options(workflow, options)
         for data in inputs:
             self.worker.starts.build(workflow, data, options)  # calls the key function of a limit
 
@@ -610,7 +610,9 @@ class EmbeddedEngine:
         )
         self.router.notify_deleted()
 
-    async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
+    async def prune(
+        self, older_than: datetime | timedelta, only: Filter | None = None, *, spares_kept: bool = False
+    ) -> int:
         self._check_open()
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self.clock.now()) - older_than
@@ -622,7 +624,7 @@ class EmbeddedEngine:
         last = await self.readers.read(partial(last_prunable_key, filter=chosen))
         find = partial(prunable_keys, filter=chosen, dialect=self.store.dialect, last=last, limit=_PRUNE_AT_ONCE)
         after = 0
-        while keys := await self.readers.read(partial(find, after=after)):
+        while keys := await self.readers.read(partial(find, after=after, spares_kept=spares_kept)):
             some = partial(retention.prune, keys=keys, before=before, who=who)
             removed += await self.writer.execute(some, force_sync=True)
             after = keys[-1]

@@ -63,6 +63,13 @@ class Start(NamedTuple):
     when_full: str | None = None
     trace_context: str | None = None
     format: int = FIRST_FORMAT
+    queue: str | None = None
+    expires_at: int | None = None
+    keep_us: int | None = None
+
+    def is_expired(self, now: int) -> bool:
+        """Whether it is already too late for the run to begin."""
+        return self.expires_at is not None and self.expires_at <= now
 
 
 class TakePlace(NamedTuple):

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from osprotocol._clock import US_PER_MS, from_datetime
 from osprotocol._ids import derived_id
 from osprotocol._lifecycle.ticks import Rule
-from osprotocol._values.json import decode
+from osprotocol._values.json import decode, decode_or
 
 MISSED = 1_000
 """Ticks that nobody could start are counted as far as this."""
@@ -17,6 +17,8 @@ LABEL, TICK = "schedule", "scheduled-at"
 """The labels of a schedule's runs: its name, and the tick in ISO 8601 with milliseconds."""
 DECLARED = "schedule:declared"
 """Who has set a schedule that a workflow declares. Setting it by hand makes it that person's."""
+NEWER = " "
+"""Follows the stored workflow of a schedule whose options 0.2.0 rejects, so that its workers leave the ticks alone."""
 
 
 class Tick(NamedTuple):
@@ -91,6 +93,12 @@ class Schedule(NamedTuple):
     def timing(self) -> Rule:
         """When it is due."""
         return Rule(self.rule, self.zone, self.since)
+
+    @property
+    def row(self) -> Schedule:
+        """As it is written. Queries remove the mark again."""
+        is_newer = decode_or(self.options, dict, {}).keys() & {"queue", "expires", "inheritedLabels"}
+        return self._replace(workflow=self.workflow + NEWER) if is_newer else self
 
     def settled(self, now: int) -> Schedule:
         """As it is when everything until now is dealt with."""

@@ -95,6 +95,9 @@ class RunState:
         trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
         format: what a worker must know to execute it; see `formats`. It only grows.
         abandoned_step: the step whose abandoned thread keeps its slot under a limit.
+        queue: the queue that its start chose; None for that of its workflow, which the code of the workers names.
+        expires_at: it is cancelled unless it has begun before then.
+        keep_us: how long after its end workers delete it.
     """
 
     key: int = 0
@@ -159,6 +162,9 @@ class RunState:
     trace_context: str | None = None
     format: int = FIRST_FORMAT
     abandoned_step: str | None = None
+    queue: str | None = None
+    expires_at: int | None = None
+    keep_us: int | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -188,6 +194,19 @@ class RunState:
         if self.pause_settled_at is not None:
             return True
         return self.open_requests > 0 and any(request.holds for request in self.requests)
+
+    @property
+    def timer_at(self) -> int | None:
+        """As `due_at`, with its expiry and deletion. That column lacks them, because older workers would clear it."""
+        if self.ended_at is not None:
+            return self.keep_us and -(-(self.ended_at + self.keep_us) // DELETE_EVERY_US) * DELETE_EVERY_US
+        if self.expires_at is None or self.started_at is not None:
+            return self.due_at
+        return min(self.expires_at, self.due_at or self.expires_at)
+
+    def is_expired(self, now: int) -> bool:
+        """Whether it is too late for the run to begin, and it has yet to be cancelled."""
+        return self.expires_at is not None and self.expires_at <= now and self.started_at is self.ended_at is None
 
     def is_owned(self, epoch: int) -> bool:
         """Whether the attempt that claimed the run with that epoch still owns it."""
@@ -265,6 +284,7 @@ RUN_COLUMNS: tuple[str, ...] = tuple(RunState.__annotations__)[:-1]
 _IMMUTABLE = frozenset(
     ("key", "id", "workflow", "version", "judged", "parent", "parent_id", "position", "depth", "labels")
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
+_IMMUTABLE |= {"queue", "expires_at", "keep_us"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """What a change may leave different."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields
@@ -276,6 +296,8 @@ START_STEP = "start "
 """With the name of a workflow, the name of the step that records a `ctx.start`. No other step's name has a space."""
 OWN_LIMIT = "start"
 """The source of a limit that was given with the start of a run."""
+DELETE_EVERY_US = 5_000_000
+"""Runs with ``keep`` are deleted together, at multiples of this. Each stays at least as long, for those who wait."""
 _new = object.__new__
 made_of = tuple.__new__
 """Makes a named tuple of all its fields, three times as fast as its class does. For what each command makes."""

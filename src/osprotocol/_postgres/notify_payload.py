@@ -26,7 +26,7 @@ class NotifyPayload:
         has_deleted: runs were deleted.
         has_workers: workers joined, changed or left.
         is_urgent: a process may wait for it. Otherwise it only reports the progress of a worker's runs, and is batched.
-        workflows: checksums of the names of those runs' workflows.
+        workflows: checksums of the names of those runs' workflows, or of the queues that their starts chose.
     """
 
     first_by_run: dict[int, int] = field(default_factory=dict)
@@ -44,14 +44,14 @@ class NotifyPayload:
     def note_ready(self, state: RunState) -> None:
         """Add a run that has not changed, and that a worker may have missed."""
         self.ready += 1
-        self.workflows.add(_checksum(state.workflow))
+        self.workflows.add(_checksum(state.queue or state.workflow))
 
     def note(self, state: RunState, first: int) -> None:
         """Add a changed run, with the number of its first new event."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
         self.ready += state.ready_at is not None
-        self.workflows.add(_checksum(state.workflow))
-        self._note_due(state.due_at)
+        self.workflows.add(_checksum(state.queue or state.workflow))
+        self._note_due(state.timer_at if state.expires_at or state.keep_us else state.due_at)
 
     def _note_due(self, at: int | None) -> None:
         if at is not None:

@@ -48,10 +48,9 @@ _RARE = (
     *("children_moving", "children_waiting", "deaths", "trace_context", "format", "abandoned_step"),
 )
 """Columns of runs that most commits leave alone. Each column that is sent costs both sides about as much as a row."""
-_OPTIONAL = tuple(
-    column
-    for column in (*_RARE, "parent", "parent_id", "position", "origin", "idempotency_key", "when_full")
-    if getattr(RunState(), column) is None
+_OPTIONAL = (
+    *(column for column in _RARE if getattr(RunState(), column) is None),
+    *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
 )
 """Columns that are null in most new runs."""
 _rare_of, _optional_of = reader_of(_RARE), reader_of(_OPTIONAL)

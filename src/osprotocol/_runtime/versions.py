@@ -25,6 +25,7 @@ class Definition(NamedTuple):
         input_code: also changes with the types of its parameters, wherever they are defined.
         is_served: its queue is one of the worker's.
         schedule: the rule and zone that it declares, if the worker stores schedules.
+        is_target: the worker has selected it, or all workflows.
     """
 
     code: str
@@ -33,6 +34,7 @@ class Definition(NamedTuple):
     queue: str = DEFAULT_QUEUE
     is_served: bool = True
     schedule: Sequence[str] | None = None
+    is_target: bool = False
 
 
 class Peer(NamedTuple):
@@ -46,6 +48,13 @@ class Peer(NamedTuple):
     abandoned_threads: int | None
     stopped_at: int | None
     format: int = FIRST_FORMAT
+    queues: str | None = None
+
+    def serves(self, workflow: str, queue: str) -> bool:
+        """Whether it has a workflow, and the queue that a start chose for it. The worker of a test has all queues."""
+        if self.queues is None and self.format > FIRST_FORMAT:
+            return workflow in known_in(self.accepts)
+        return workflow in known_in(self.accepts) and queue in queues_in(self.queues, self.accepts)
 
     def takes_runs(self, now: int) -> bool:
         """Whether it claims runs: it is not stopping, its event loop turns, and it has threads."""
@@ -57,6 +66,10 @@ class Peer(NamedTuple):
     def definition_for(self, run: RunState, load: Load) -> Definition | None:
         """The workflow with which it would execute a run; None if it does not execute that run."""
         selected, definitions = definitions_in(self.workflows, self.accepts)
+        if run.queue is not None:
+            definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
+        if run.workflow not in selected:
+            selected |= {name for name, one in known_in(self.accepts).items() if one.is_target}
         found = definitions.get(run.workflow) if run.format <= self.format else None
         return found if found is not None and is_selected(run, selected, load) else None
 
@@ -88,6 +101,11 @@ def known_in(accepts: str | None) -> dict[str, Definition]:
         for name, parts in found.items()
         if isinstance(parts, list) and len(parts) >= _REQUIRED_PARTS
     }
+
+
+def queues_in(queues: str | None, accepts: str | None) -> set[str]:
+    """The queues of a worker, from its columns of these names."""
+    return {*decode_or(queues or "[]", list, []), *(one.queue for one in known_in(accepts).values() if one.is_served)}
 
 
 def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:

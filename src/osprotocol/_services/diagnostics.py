@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
-from osprotocol._engine.views.backlog import Backlog, read_backlog
+from osprotocol._engine.views.backlog import Backlog, count_by_chosen_queue, read_backlog
 from osprotocol._engine.views.statistics import Decisions, count_decisions
 from osprotocol._store.database import Database
 
@@ -22,6 +22,10 @@ class Diagnostics:
         """Return the work that waits for a worker, and the workers for it."""
         database = self._database
         return await database.read(lambda reader: read_backlog(reader, database.clock.now(), database.is_worker_alive))
+
+    async def chosen_queues(self) -> list[tuple[str, str, int, bool]]:
+        """Return what `count_by_chosen_queue` does."""
+        return await self._database.read(count_by_chosen_queue)
 
     async def deadlocks(self) -> list[tuple[Holder, ...]]:
         """Return the cycles of runs that wait for each other's slots."""

@@ -8,8 +8,8 @@ from importlib.resources import files
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
-from osprotocol._lifecycle.schedules import Schedule
-from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
+from osprotocol._lifecycle.schedules import NEWER, Schedule
+from osprotocol._lifecycle.state import DELETE_EVERY_US, MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
 
 ALL_ROWS = 2**63 - 1
 """The LIMIT that means no limit."""
@@ -17,7 +17,11 @@ DEATHS = "deaths & 1023"
 """The count in the column ``deaths``. On PostgreSQL, its other bits hide a run from old workers: see version_8.sql."""
 _LONG = ("payload", "schema", "answer")
 """The large columns of a request, which not every query needs."""
-_IS_READY = "ready_at IS NOT NULL"
+_LANE = "(workflow || coalesce(' ' || queue, ''))"
+"""Ready runs are indexed by workflow and by the queue of their start, so no claim reads another queue's backlog."""
+_MAY_EXPIRE = "/* indexed */ (expires_at IS NOT NULL) AND started_at IS NULL AND ended_at IS NULL"
+_IS_KEPT = "/* indexed */ (keep_us IS NOT NULL) AND ended_at IS NOT NULL AND ended_at + keep_us > 0"
+_IS_READY = "{place} IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
 _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at - head_start ELSE ready_at END"
 """The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
@@ -76,8 +80,11 @@ def runs_now(table: str, greatest: str) -> str:
     return ", ".join(computed.get(column, f"{table}.{column}") for column in RUN_COLUMNS)
 
 
-def load_queries(package: str, greatest: str) -> dict[str, str]:
-    """Return query text by name: the queries that all stores share, and those of the store in `package`."""
+def load_queries(package: str, greatest: str, place: str = "ready_at") -> dict[str, str]:
+    """Return query text by name: the queries that all stores share, and those of the store in `package`.
+
+    `place` is ``ready_at`` as the index of the lanes has it.
+    """
     filled = {
         "{runs}": ", ".join(RUN_COLUMNS),
         "{runs_now}": runs_now("runs", greatest),
@@ -86,6 +93,11 @@ def load_queries(package: str, greatest: str) -> dict[str, str]:
         "{in_past_chapter}": IN_PAST_CHAPTER,
         "{ready_since}": _READY_SINCE,
         "{deaths}": DEATHS,
+        "{place}": place,
+        "{lane}": _LANE,
+        "{may_expire}": _MAY_EXPIRE,
+        "{is_kept}": _IS_KEPT,
+        "{delete_at}": f"(ended_at + keep_us + {DELETE_EVERY_US - 1}) / {DELETE_EVERY_US} * {DELETE_EVERY_US}",
         "{newest_format}": str(NEWEST_FORMAT),
         "{audit}": AUDIT_COLUMNS,
         "{requests}": ", ".join(REQUEST_COLUMNS),
@@ -93,6 +105,7 @@ def load_queries(package: str, greatest: str) -> dict[str, str]:
         "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS if column != "key"),
         "{questions}": ", ".join("NULL" if one in _LONG else f"q.{one}" for one in REQUEST_COLUMNS),
         "{schedules}": ", ".join(Schedule._fields),
+        "{schedules_read}": ", ".join(Schedule._fields).replace("workflow", f"rtrim(workflow, '{NEWER}')"),
         "{schedules_values}": ", ".join("?" * len(Schedule._fields)),
         "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),
     }

@@ -17,7 +17,7 @@ Queues = Annotated[
     typer.Option(
         "--queue",
         metavar="NAME",
-        help="Execute only the workflows of this queue. Repeatable, or with commas. "
+        help="Execute only the runs of this queue. Repeatable, or with commas. "
         f"Default: {DEFAULT_QUEUE}, the workflows without a queue.",
     ),
 ]
@@ -47,17 +47,19 @@ def served_by(targets: Sequence[str], selected: frozenset[str] | None, given: li
     """Return what a worker executes, once its targets are imported.
 
     Raises:
-        InvalidOptionError: no workflow is in one of the queues.
+        InvalidOptionError: a queue has an invalid name.
         CommandError: there is no target, or one names a workflow of another queue.
     """
     if not targets:
         if given:
             raise CommandError("--queue needs a TARGET with the workflows of that queue")
         return Served(None, [], [])
-    queues, known = chosen_queues(given or None, known_queues(), "--queue"), known_workflows()
+    queues, known = chosen_queues(given or None, "--queue"), known_workflows()
     for one in named_workflows(targets):
-        if one.queue not in queues:
+        if one.queue not in queues and not given:
             raise CommandError(f"workflow {one.name!r} is in queue {one.queue!r}; add --queue {one.queue}")
     names = sorted(selected or known)
     left_out = sorted({one.queue for one in known.values()} - queues) if not given else []
-    return Served(sorted(queues) if given else None, [name for name in names if known[name].queue in queues], left_out)
+    declared = [name for name in names if known[name].queue in queues]
+    is_for_any = given and (not declared or queues - {DEFAULT_QUEUE, *known_queues()})  # starts choose such a queue
+    return Served(sorted(queues) if given else None, names if is_for_any else declared, left_out)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import timedelta
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -18,7 +19,7 @@ Keep = Annotated[
     typer.Option(
         "--keep",
         metavar="DURATION",
-        help="Delete runs of all workflows this long after their end, such as 90d. Default: keep them forever.",
+        help="Delete runs without keep= this long after their end, such as 90d. Default: keep them forever.",
     ),
 ]
 
@@ -46,4 +47,4 @@ def pruning(client: Client, keep: timedelta | None) -> AbstractAsyncContextManag
     from osprotocol._services.pruner import Pruner
 
     engine = embedded_engine_of(client)
-    return Pruner(engine.database, engine.prune, keep)
+    return Pruner(engine.database, partial(engine.prune, spares_kept=True), keep)

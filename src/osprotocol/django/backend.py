@@ -30,6 +30,7 @@ from osprotocol.task import task as define_task
 from osprotocol.workflow import Workflow, find_workflow
 
 _BACKEND_LABEL = "task-backend"
+_QUEUE_LABEL = "task-queue"
 _SETTINGS = ("BACKEND", "QUEUES", "OPTIONS")
 
 _task_by_workflow: dict[str, Any] = {}
@@ -68,7 +69,10 @@ class Backend(tasks_api.BaseTaskBackend):
         self._workflow_of(task)
 
     def define(self, declared: Any) -> str:
-        """Define a workflow for each queue that ``using()`` may choose for a task. Return the name of its own."""
+        """Define the workflow of a task, and return its name.
+
+        The copies for other queues only finish the runs that 0.2.0 started with ``using(queue_name=...)``.
+        """
         name: str = declared.module_path.encode("ascii", "backslashreplace").decode().replace("\\", "-")
         for queue in {declared.queue_name, *self.queues}:
             variant = name if queue == declared.queue_name else f"{name}:{queue}"
@@ -77,13 +81,7 @@ class Backend(tasks_api.BaseTaskBackend):
         return name
 
     def _workflow_of(self, task: Any) -> Workflow[..., Any]:
-        declared = _declared(task)
-        name = self.define(declared)
-        if task.queue_name == declared.queue_name:
-            return find_workflow(name)
-        if task.queue_name not in self.queues:
-            raise tasks_api.InvalidTask(f"Workers do not know queue {task.queue_name!r}; list it in QUEUES.")
-        return find_workflow(f"{name}:{task.queue_name}")
+        return find_workflow(self.define(_declared(task)))
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
         """Start the task's run. In ``atomic()``, it starts with the commit."""
@@ -95,6 +93,9 @@ class Backend(tasks_api.BaseTaskBackend):
         workflow = workflow.with_options(
             start_at=start_at, labels=None if is_declared else {_BACKEND_LABEL: self.alias}
         )
+        if task.queue_name != workflow.queue:
+            labels = {**workflow.run_options.labels, _QUEUE_LABEL: task.queue_name}
+            workflow = workflow.with_options(queue=task.queue_name, labels=labels)
         args, kwargs = _as_json(args), _as_json(kwargs)
         run = osprotocol.blocking().start(workflow, args, kwargs)
         result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
@@ -162,7 +163,9 @@ def _task_of(workflow: str, labels: dict[str, str]) -> Any:
     """Return the task as it was enqueued."""
     declared = _task_by_workflow[workflow]
     backend = labels.get(_BACKEND_LABEL, declared.backend)
-    return replace(declared, queue_name=find_workflow(workflow).queue, backend=backend, priority=0)
+    return replace(
+        declared, queue_name=labels.get(_QUEUE_LABEL, find_workflow(workflow).queue), backend=backend, priority=0
+    )
 
 
 def _define_workflow(name: str, declared: Any, queue: str) -> None:

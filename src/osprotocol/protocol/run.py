@@ -12,6 +12,7 @@ from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from osprotocol import _compat, _limits
+from osprotocol._ids import check_queue
 from osprotocol._invisible import strip_invisible
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
@@ -84,7 +85,7 @@ else:
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
-_NEWER = ("by", "inheritedLabels")
+_NEWER = ("by", "inheritedLabels", "queue", "expires")
 _NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
 FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CANCELLED))
 
@@ -116,6 +117,8 @@ class RunOptions(Options):
         by: who starts the run: a name, or several. ``four_eyes`` excludes them. Default: the operating-system user.
             On a server, they count in addition to the signed-in person.
         inherited_labels: the names of those `labels` that child runs and started runs inherit. `on_start` sets it.
+        queue: only workers of this queue execute the run. Default: the queue of its workflow.
+        expires: the run is cancelled unless it has begun by then: a datetime with a time zone, or a timedelta from now.
     """
 
     timeout: Timeout | None = None
@@ -136,6 +139,8 @@ class RunOptions(Options):
     connection: Connection | None = field(default=None, metadata=FUNCTION)
     by: str | tuple[str, ...] | None = None
     inherited_labels: tuple[str, ...] = ()
+    queue: str | None = None
+    expires: datetime | timedelta | None = None
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -156,6 +161,8 @@ class RunOptions(Options):
         connection: Connection | None = None,
         by: str | Sequence[str] | None = None,
         inherited_labels: Sequence[str] = (),
+        queue: str | None = None,
+        expires: datetime | timedelta | None = None,
     ) -> None:
         super().__init__(
             timeout=timeout,
@@ -173,6 +180,8 @@ class RunOptions(Options):
             connection=connection,
             by=tuple(by) if isinstance(by, list) else by,
             inherited_labels=tuple(inherited_labels),
+            queue=queue,
+            expires=expires,
         )
 
     def __post_init__(self) -> None:
@@ -183,8 +192,13 @@ class RunOptions(Options):
         if names and (set(names) - self.labels.keys() or len("".join(names)) > _limits.INHERITED_CHARACTERS):
             problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {_limits.INHERITED_CHARACTERS}"
             raise InvalidOptionError("RunOptions.inherited_labels", problem)
-        if isinstance(self.start_at, datetime) and self.start_at.tzinfo is None:
-            raise InvalidOptionError("start_at", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
+        for option, moment in (("start_at", self.start_at), ("expires", self.expires)):
+            if isinstance(moment, datetime) and moment.tzinfo is None:
+                raise InvalidOptionError(option, "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
+        if isinstance(self.expires, timedelta):
+            duration_ms(self.expires, "expires", least=1)
+        if self.queue is not None:
+            check_queue(self.queue, "queue")
         if self.by is not None and (problem := _problem_of_starters(self.starters)):
             raise InvalidOptionError("RunOptions.by", problem)
 

@@ -31,10 +31,10 @@ def _tasks(folder):
 @pytest.mark.parametrize(
     ("line", "text"),
     [
-        ("worker shop.py --queue default,vidoe", "did you mean 'video'?"),
+        ("worker shop.py --queue default,a/b", "--queue"),
         ("worker shop.py:transcode", "is in queue 'video'; add --queue video"),
-        ("serve shop.py --queue mail", "The queues are: default, video"),
-        ("run shop.py:transcode 1 --detach --queue video", "leave it out"),
+        ("run shop.py:transcode 1 --expires soon", "--expires"),
+        ("run shop.py:transcode 1 --detach --queue video,big", "a run is in one queue"),
     ],
 )
 def test_a_wrong_queue_is_an_error_at_start_up(osp: Osp, line: str, text: str) -> None:
@@ -59,3 +59,13 @@ def test_osp_run_says_that_a_child_waits_for_a_queue_until_its_worker_comes(fold
         with OnTerminal(folder, "worker", "shop.py", "--queue", "video") as worker:
             worker.expect("executing runs of transcode;")
             following.expect("video 7")
+
+
+def test_a_detached_run_waits_for_the_queue_that_it_was_given(osp: Osp) -> None:
+    started = osp("run", "shop.py:transcode", "1", "--detach", "--queue", "big", "--expires", "1h")
+    assert "osp worker shop.py:transcode --queue big" in started.err
+    assert "no running worker serves queue 'big'" in osp("doctor").out
+
+
+def test_osp_run_executes_its_run_in_an_undeclared_queue(osp: Osp) -> None:
+    assert "video 1" in osp("run", "shop.py:transcode", "1", "--queue", "big").out

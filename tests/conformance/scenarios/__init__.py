@@ -35,6 +35,7 @@ _FILES = (
     "hosting",
     "stopping",
     "starting",
+    "start_options",
     "statuses",
     "pause",
     "paused_time",

@@ -119,7 +119,7 @@ async def test_a_worker_that_is_not_the_oldest_reports_the_queue_that_it_has_sta
 @pytest.mark.parametrize(
     ("settings", "text"),
     [
-        ({"queues": "default,vidoe"}, "did you mean 'video'"),
+        ({"queues": "default,a b"}, "queues.*'a b'"),
         ({"queues": []}, "one or more names"),
         ({"queues": "video", "worker": False}, "only for a worker"),
     ],
@@ -166,3 +166,44 @@ async def test_a_limited_user_learns_nothing_of_a_started_run_of_another_workflo
         for path in (f"{run}/steps", f"{run}/events", "/api/v1/workers"):
             answer = await made.http("ann").get(path)
             assert (answer.status_code, "zebra" in answer.text, started.id in answer.text) == (200, False, False)
+
+
+async def test_an_undeclared_queue_is_accepted_with_a_warning(caplog):
+    task(queue="video")(cut)
+    async with testing.connect(queues="vidoe") as client:
+        assert [one.queues for one in await client.workers()] == [("vidoe",)]
+    assert sum("did you mean 'video'?" in line for line in caplog.messages) == 1
+
+
+async def test_a_chosen_queue_without_a_worker_is_reported(caplog):
+    render = task(cut)
+    async with testing.connect(queues="default") as client:
+        await client.start(render.with_options(queue="big"))
+        client._engine.reporter._checked_at = 0
+        await client._engine.reporter.check()
+    assert sum("serves queue 'big' for workflow 'cut'" in line for line in caplog.messages) == 1
+
+
+async def test_a_selection_takes_its_workflow_and_children_from_a_chosen_queue():
+    child = task(cut).with_options(queue="big")
+
+    @workflow
+    async def parent(ctx: Context) -> None:
+        await ctx.gather(ctx.run(child), ctx.run(child))
+
+    async with testing.connect(worker=False, autojump=False) as web:
+        stranger, execution = await web.start(child), await web.start(parent.with_options(queue="big"))
+        client = testing.connect(beside=web, queues="big", concurrency=1)
+        client._settings["selected"] = frozenset({"parent"})
+        async with client:
+            await execution.result
+            assert (await stranger.refresh()).snapshot.stuck
+
+
+@pytest.mark.slow
+async def test_the_console_names_a_chosen_queue_without_a_worker():
+    render = task(cut)
+    async with world(queues="default") as made:
+        await made.client.start(render.with_options(queue="big"))
+        _, page = await opened(made, "viewer", "/")
+        assert "No running worker serves queue big, so 1 run cannot continue." in text_of(page)

@@ -58,8 +58,8 @@ def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) ->
 
 
 def is_due(start: c.Start, now: int) -> bool:
-    """Return whether a start is due now. ``when_full`` does not apply to a delayed start."""
-    return start.start_at is None or start.start_at <= now
+    """Return whether a start is due now. ``when_full`` does not apply to a delayed or expired start."""
+    return (start.start_at is None or start.start_at <= now) and not (start.expires_at and start.is_expired(now))
 
 
 def _cancel_outdated(transaction: Transaction, new: c.Start | RunState, when_full: str, age: tuple[int, int]) -> None:
@@ -96,7 +96,20 @@ def _is_rate_exhausted(transaction: Transaction, queue: str, quota: Quota, activ
 
 
 def _active(transaction: Transaction, queue: str, count: int, workflow: str | None = None) -> list[RunState]:
-    """Return a queue's active runs, oldest first: at least `count` with a slot and `count` queued, if they exist."""
+    """Return a queue's active runs, oldest first: at least `count` with a slot and `count` queued, if they exist.
+
+    Expired runs that no worker has cancelled yet are cancelled here, so that no start joins them.
+    """
+    while True:
+        runs = _unfinished(transaction, queue, count, workflow)
+        expired = [run for run in runs if run.expires_at and run.is_expired(transaction.now)]
+        if not expired:
+            return runs
+        for run in expired:
+            transaction.apply(run.key, c.TimerDue())
+
+
+def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str | None) -> list[RunState]:
     altered, now = [one.state.key for one in transaction.altered_in_queues(queue)], transaction.now
     rows = min(count + len(altered), ALL_ROWS)
     stored = transaction.keys("active_with_place", queue, workflow, rows)

@@ -72,6 +72,22 @@ def prune(transaction: Transaction, keys: Sequence[int], before: int, who: Actin
 
     Runs stay if another run needs them, or a webhook has yet to read their events.
     """
+    removed = len(_remove_unneeded(transaction, keys, before))
+    if removed:
+        transaction.audit("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
+    return removed
+
+
+def prune_outlived(transaction: Transaction, most: int) -> None:
+    """Remove the first runs whose ``keep`` has passed. Those that `prune` would leave are tried again later."""
+    transaction.lock("outlived runs")
+    keys, removed = transaction.keys("outlived_runs", transaction.now, most), set[int]()
+    with transaction.isolated("cannot delete the runs whose keep= has passed"), transaction.savepoint():
+        removed = _remove_unneeded(transaction, keys, 0)
+    transaction.change_many("keep_longer", ((key, transaction.now) for key in keys if key not in removed))
+
+
+def _remove_unneeded(transaction: Transaction, keys: Sequence[int], before: int) -> set[int]:
     transaction.prefetch("family", ((key,) for key in keys))
     families = [transaction.rows("family", key) for key in keys]
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
@@ -80,11 +96,9 @@ def prune(transaction: Transaction, keys: Sequence[int], before: int, who: Actin
     transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
     ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
     members = {key for family in ended if _needed_by(transaction, family, before) is None for key in family}
-    removed = len(members)
-    if removed:
+    if members:
         _remove(transaction, members)
-        transaction.audit("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
-    return removed
+    return members
 
 
 def forget_expired(transaction: Transaction) -> None:

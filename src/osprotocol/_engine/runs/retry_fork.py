@@ -94,6 +94,8 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
         head_start=state.head_start,
         trace_context=after(state.trace_context),
         format=state.format,
+        queue=state.queue,
+        keep_us=state.keep_us,
     )
     started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
@@ -171,7 +173,13 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
     if judge is None:
         origin["keys"] = earlier.root_of_keys
     policy = continued(start.policy, earlier.policy)
-    start = start._replace(origin=encode(origin), seed=earlier.seed, policy=policy, format=earlier.format)
+    start = start._replace(
+        origin=encode(origin),
+        seed=earlier.seed,
+        policy=policy,
+        format=max(start.format, earlier.format),
+        expires_at=start.expires_at if earlier.started_at is None else None,
+    )
     transaction.apply(None, start)
     chapters.continue_in_chapter(transaction, start.key, events)
     _copy_records(transaction, start.key, kept, earlier.id)

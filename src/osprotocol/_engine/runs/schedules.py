@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import islice
 
 from osprotocol import _limits
-from osprotocol._clock import US_PER_MS, to_datetime, to_iso
+from osprotocol._clock import US_PER_MS, to_datetime, to_iso, to_ms
 from osprotocol._engine.runs import deleted_ticks
 from osprotocol._engine.runs.admission import rows_in
 from osprotocol._engine.runs.start import StartCommands
@@ -16,7 +16,7 @@ from osprotocol._error_log import ErrorLog, describe
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
-from osprotocol._lifecycle.schedules import DECLARED, LABEL, TICK, Schedule, Tick, tick_of
+from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedule, Tick, tick_of
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
 from osprotocol._store.reader import Rows
@@ -48,7 +48,7 @@ def start_due(
     _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
     staged = _staged(transaction)
     advanced = [_advance(transaction, starts, errors, one, staged.get(one.name, [])) for one in stored]
-    transaction.change_many("put_schedule", (new for old, new in zip(stored, advanced, strict=True) if new != old))
+    transaction.change_many("put_schedule", (new.row for old, new in zip(stored, advanced, strict=True) if new != old))
     due_times = (later, *(one.next_at for one in advanced))
     return min((at for at in due_times if at is not None and at > transaction.now), default=None)
 
@@ -61,7 +61,8 @@ def next_due(rows: Rows, now: int) -> int | None:
 
 def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
     """Return the due schedules with their times, and the next due time, for the workflows that this process knows."""
-    found = rows("coming_schedules", (encode(list(known_workflows())), now))
+    names = [name + mark for name in list(known_workflows()) for mark in ("", NEWER)]
+    found = rows("coming_schedules", (encode(names), now))
     return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
 
 
@@ -111,6 +112,8 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     # A declared schedule passes no arguments, so each run gets the defaults that the code has now.
     data = workflow.parameters.dump((), {}) if schedule.set_by == DECLARED else schedule.input.encode()
     start = starts.build(workflow, data, options, schedule.set_by)
+    if isinstance(expires := options.expires or workflow.options.expires, timedelta):
+        start = start._replace(expires_at=tick + to_ms(expires) * US_PER_MS)
     labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
     return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
 
@@ -125,7 +128,7 @@ def _start(
             for _, run_id, _ in _unfinished(transaction, schedule.name, staged):
                 in_a_row = schedule.skipped_in_a_row + 1
                 return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
-        elif schedule.overlap == "cancel":
+        elif schedule.overlap == "cancel" and not start.is_expired(transaction.now):
             cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
             for key, _, seed in _unfinished(transaction, schedule.name, staged):
                 if seed == schedule.run:
@@ -160,6 +163,8 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
     for name, value in (*single_run_options, ("connection", options.connection)):
         if value is not None:
             raise InvalidOptionError(name, "is not allowed for a schedule, which starts one run each time")
+    if isinstance(options.expires, datetime):
+        raise InvalidOptionError("expires", "must be a duration for a schedule, which counts it from each of its times")
     if options.has_functions or (options.limit is not None and options.limit.key_of is not None):
         raise InvalidOptionError("options", "functions are not allowed for a schedule; use @workflow(...) instead")
     if len(new.data) > _limits.PAYLOAD_BYTES:
@@ -178,7 +183,7 @@ def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) ->
     rows = transaction.rows("find_schedule", new.name)
     new = new._replace(set_by=by if who is None else who.person)
     schedule = schedules.replace(Schedule._make(rows[0]) if rows else None, new, transaction.now)
-    transaction.execute("put_schedule", *schedule)
+    transaction.execute("put_schedule", *schedule.row)
     transaction.audit(
         "schedule.set", who, None, {"schedule": new.name, "workflow": new.workflow, "rule": new.rule}, by=by
     )
@@ -202,7 +207,7 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
             "resume": lambda: schedules.resume(schedule, transaction.now),
         }
         schedule = actions[action]()
-        transaction.execute("put_schedule", *schedule)
+        transaction.execute("put_schedule", *schedule.row)
     transaction.audit(f"schedule.{action}", who, None, {"schedule": name}, by=by)
     return schedule
 
@@ -243,7 +248,7 @@ def backfill(
         if not _exists(transaction, command.id, staged):
             if tick in deleted:
                 continue
-            command = command._replace(policy=with_starters(command.policy, (starter,)))
+            command = command._replace(policy=with_starters(command.policy, (starter,)), expires_at=None)
             transaction.apply(None, _queued(schedule, command))
         ids.append(command.id)
     if len(ids) < len(ticks):

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.labels import INHERITED, inherited
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
-from osprotocol._lifecycle.state import OWN_LIMIT, QUEUE, TITLE, Event, RunState
+from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, QUEUE, TITLE, Event, RunState
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
 from osprotocol._store.reader_pool import ReaderPool
@@ -81,7 +81,7 @@ class StartCommands:
         has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
         context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
         has_new_input = data[-1:] in LAST and is_too_new_for_0_2(data)
-        return c.Start(
+        start = c.Start(
             key=0,
             id=self._ids.run_id(self._clock.now()),
             workflow=workflow.name,
@@ -105,6 +105,15 @@ class StartCommands:
             if has_new_input or options.inherited_labels or default.inherited_labels
             else FIRST_FORMAT,
         )
+        expires, keep_ms = options.expires or default.expires, workflow._keep_ms
+        if options.queue is None and expires is None and keep_ms is None:
+            return start
+        return start._replace(
+            queue=options.queue,
+            expires_at=None if expires is None else max(1, self._instant(expires)),  # 0 means "not"
+            keep_us=None if keep_ms is None else max(keep_ms * US_PER_MS, DELETE_EVERY_US),
+            format=STABLE_REPLAY,
+        )
 
     def _instant(self, moment: datetime | timedelta) -> int:
         return self._clock.now() + moment // _US if isinstance(moment, timedelta) else from_datetime(moment)
@@ -121,6 +130,7 @@ def start_child(
         parent_id=parent.id,
         position=position,
         depth=parent.depth + 1,
+        keep_us=None,  # it is deleted with its parent, whose replay or retry may need it
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
         line=admission.queue_of_child(transaction, start.line, parent.key),
     )
@@ -169,7 +179,7 @@ def accept(
     who: Acting | None = None,
     *,
     when_full: str | None = None,
-    claim_for: Callable[[Transaction, str], c.Claim | None] | None = None,
+    claim_for: Callable[[Transaction, c.Start], c.Claim | None] | None = None,
 ) -> tuple[RunState, bool]:
     """Store a run, and return it with True. An idempotency key or ``when_full`` may yield an existing run, with False.
 
@@ -188,7 +198,7 @@ def accept(
         if start.line is not None and overflow.is_due(start, transaction.now):
             start = start._replace(start_at=None)
     begins_at_once = start.line is None and start.start_at is None
-    claim = claim_for(transaction, start.workflow) if claim_for is not None and begins_at_once else None
+    claim = claim_for(transaction, start) if claim_for is not None and begins_at_once else None
     decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
     if claim is not None:
         transaction.claimed.append((decision.state, decision.events))
@@ -310,7 +320,8 @@ async def _store_within(
             stored = await readers.read_small(lambda reader: reader.load(key))
             if stored is None:  # the caller's transaction has started it
                 return decide(None, start._replace(key=key, id=run_id), now).state, False
-            if not stored.is_final and stored.cancel == "none":  # the caller may see an old snapshot
+            # The caller may see an old snapshot.
+            if not stored.is_final and stored.cancel == "none" and not stored.is_expired(now):
                 return stored, False
     later = when_full if when_full in ("cancel", "replace") else None
     return await store.start_within(connection, start._replace(start_at=now, when_full=later))

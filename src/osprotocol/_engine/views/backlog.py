@@ -42,12 +42,19 @@ def read_backlog(reader: Reader, now: int, is_alive: Callable[[int], bool]) -> B
     for workflow, runs, since in waiting:
         ready[workflow] += runs
         ready_since[workflow] = min(since, ready_since.get(workflow, since))
-    workers = Counter[str]()
+    workers, chosen = Counter[str](), reader.rows("count_by_chosen_queue")
     for peer in peers:
-        workers.update(dict.fromkeys(codes_in(peer.workflows), int(peer.id not in died_at and peer.takes_runs(now))))
+        names = (*codes_in(peer.workflows), *(name for name, queue, _ in chosen if peer.serves(name, queue)))
+        workers.update(dict.fromkeys(names, int(peer.id not in died_at and peer.takes_runs(now))))
     executing = Counter(workflow for worker, workflow in owned if worker not in died_at)
     skipping_since = {one.name: tick for one in schedules if (tick := _first_skipped(reader, one)) is not None}
     return Backlog(ready, ready_since, executing, workers, skipping_since)
+
+
+def count_by_chosen_queue(reader: Reader) -> list[tuple[str, str, int, bool]]:
+    """For the runs whose start chose a queue, return workflow, queue, their number, and whether they have a worker."""
+    peers, rows = list(map(Peer._make, reader.rows_for_display("living_workers"))), reader.rows("count_by_chosen_queue")
+    return [(name, queue, runs, any(peer.serves(name, queue) for peer in peers)) for name, queue, runs in rows]
 
 
 def _first_skipped(reader: Reader, schedule: Schedule) -> int | None:

@@ -134,12 +134,15 @@ def last_prunable_key(reader: Reader, filter: Filter) -> int:
     return int(max(scalar(last_root, 0), scalar(reader.query("last_child_of_chapters", values[-1]))))
 
 
-def prunable_keys(reader: Reader, filter: Filter, dialect: Dialect, after: int, last: int, limit: int) -> list[int]:
+def prunable_keys(
+    reader: Reader, filter: Filter, dialect: Dialect, after: int, last: int, limit: int, spares_kept: bool = False
+) -> list[int]:
     """Return the next keys of the runs that match a filter and may be pruned without a parent.
 
-    A child run may be once its parent has begun a later chapter.
+    A child run may be once its parent has begun a later chapter. `spares_kept` leaves out the runs with ``keep``.
     """
     where, values = conditions(filter, dialect)
+    where += ["r.keep_us IS NULL"] if spares_kept else []
     condition = " AND ".join(("r.key > ? AND r.key <= ?", *where, f"(r.parent IS NULL OR {IN_PAST_CHAPTER})"))
     sql = f"SELECT r.key FROM runs r WHERE {condition} ORDER BY r.key LIMIT {limit}"  # noqa: S608 - fixed
     return [key for (key,) in reader.rows(sql, (after, last, *values))]

@@ -10,7 +10,7 @@ from osprotocol import _limits
 from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._lifecycle.state import QUEUE, RunState
-from osprotocol._runtime.versions import Peer, definitions_in, known_in, silent_since
+from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in, silent_since
 from osprotocol._store.interface import Reader
 from osprotocol._values.json import decode_or
 from osprotocol.protocol.events import WorkerInfo
@@ -27,6 +27,8 @@ def unserved_queue(reader: Reader, run: RunState) -> str | None:
 
     The newest worker that has imported the workflow knows its queue. Without one, it is the queue of the start.
     """
+    if run.queue is not None:
+        return run.queue
     peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
     known = [one for peer in peers if (one := known_in(peer.accepts).get(run.workflow)) is not None]
     if not known:
@@ -53,7 +55,7 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
 
     The row of a dead worker says "alive" until another worker notices, so `is_alive` is asked too.
     """
-    key, worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, *held = row
+    key, worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, queues, *held = row
     runs, holds_since = held
     if status == "alive" and not is_alive(key):
         status = "dead" if stopped_at is None else "stopped"
@@ -69,7 +71,7 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
         status=status,
         started_at=to_datetime(started_at),
         seen_at=to_datetime(seen_at),
-        queues=tuple(sorted({one.queue for one in definitions.values()})),
+        queues=tuple(sorted({one.queue for one in definitions.values()} | queues_in(queues, accepts))),
         workflows=tuple(sorted(selected)),
         child_workflows=tuple(sorted(definitions.keys() - selected)),
         runs=runs,

@@ -33,6 +33,7 @@ _OPENING_EVENTS = ("request.opened", "run.joined")
 class _Unserved(NamedTuple):
     """The ready runs of a workflow that no worker executes; `queue` is set if the reason is its queue."""
 
+    workflow: str
     runs: int
     oldest: str
     queue: str | None
@@ -67,7 +68,7 @@ class AlertReporter:
             try:
                 if state.ready_at is not None and not self.watches_queues and self._queues is not None:
                     known = known_workflows().get(state.workflow)
-                    self.watches_queues = known is not None and known.queue not in self._queues
+                    self.watches_queues = known is not None and (state.queue or known.queue) not in self._queues
                 if state.open_requests and any(event.type in _OPENING_EVENTS for event in events):
                     requests += [
                         (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
@@ -119,7 +120,7 @@ class AlertReporter:
         with self._errors.guard("cannot look for runs that no worker can execute"):
             unknown = await self._readers.read_small(lambda reader: _unknown_workflows(reader, self._store.owner, now))
             for name in unknown.keys() - self._unknown_workflows.keys():
-                self._notices.unknown_workflow(name, *unknown[name])
+                self._notices.unknown_workflow(*unknown[name])
             self._unknown_workflows = unknown
 
 
@@ -138,16 +139,16 @@ def _is_affected(request: RequestState, events: list[Event]) -> bool:
 
 
 def _unknown_workflows(reader: Reader, me: int | None, now: int) -> dict[str, _Unserved]:
-    """Return the workflows without a worker: all if `me` is the oldest worker, else those whose queue has none."""
+    """Return the lanes without a worker: all if `me` is the oldest worker, else those whose queue has none."""
     living = list(map(Peer._make, reader.rows_for_display("living_workers")))
     is_oldest = bool(living) and living[0].key == me
     known = {name for peer in living for name in codes_in(peer.workflows)}
     unknown, name = dict[str, _Unserved](), ""
-    while rows := reader.rows("next_ready_workflow", (name,)):
+    while rows := reader.rows("next_ready_lane", (name,)):
         name, run_id, ready_at = rows[0]
         run = reader.find(run_id) if name not in known else None
         if run is not None and not has_worker(reader, run):
             queue = unserved_queue(reader, run)
             if queue is not None or (is_oldest and ready_at < now - _UNCLAIMED_US):
-                unknown[name] = _Unserved(scalar(reader.rows("count_ready", (name,))), run_id, queue)
+                unknown[name] = _Unserved(run.workflow, scalar(reader.rows("count_ready", (name,))), run_id, queue)
     return unknown

@@ -48,7 +48,7 @@ class Callbacks:
         tasks: BackgroundTasks,
         attempts: Mapping[int, Attempt],
         options_by_run: dict[str, RunOptions],
-        serves: Callable[[Workflow[..., Any]], bool],
+        serves: Callable[[Workflow[..., Any], str | None], bool],
     ) -> None:
         self._readers = readers
         self._writer = writer
@@ -67,7 +67,7 @@ class Callbacks:
             return
         for change in changes.values():
             given = self._options_by_run.get(change.state.id)
-            defined = self._functions_of(known_workflows().get(change.state.workflow))
+            defined = self._functions_of(known_workflows().get(change.state.workflow), change.state.queue)
             if given is None and defined is None:
                 continue
             for event in change.events:
@@ -81,8 +81,8 @@ class Callbacks:
                 # Their last call is queued, and the run has no later events.
                 self._options_by_run.pop(change.state.id, None)
 
-    def _functions_of(self, workflow: Workflow[..., Any] | None) -> RunOptions | None:
-        is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow)
+    def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
+        is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
         return workflow.options if workflow is not None and is_ours else None
 
     @property

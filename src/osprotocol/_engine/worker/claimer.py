@@ -84,7 +84,7 @@ class Claimer:
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these workers from now on. Runs that were left to others become claimable again."""
         self._host.left.clear()
-        self._share.set_peers(peers, self.selected)
+        self._share.set_peers(peers, self.selected, self._host.queues or ())
         self.on_ready()
 
     def on_ready(self, runs: int = 1) -> None:
@@ -113,7 +113,7 @@ class Claimer:
         if state.deaths:
             self._suspects.on_started(state)
         elif self._share.costs:
-            self._share.pay(state.key, state.workflow)
+            self._share.pay(state.key, state.queue or state.workflow)
 
     def on_stopped(self, key: int) -> None:
         """Account for a run that ended or is only waiting, and claim another for its slot."""
@@ -146,14 +146,16 @@ class Claimer:
 
     # ------------------------------------------------------------ in a transaction
 
-    def claim_for_new_run(self, transaction: Transaction, workflow: str) -> c.Claim | None:
+    def claim_for_new_run(self, transaction: Transaction, start: c.Start) -> c.Claim | None:
         """Return the claim with which a new run can begin here at once; None if it cannot."""
-        host, known = self._host, known_workflows().get(workflow)
+        host, known = self._host, known_workflows().get(start.workflow)
         if known is None or not host.accepts or host.key is None:
             return None
-        if host.queues is not None and known.queue not in host.queues:
+        if host.queues is not None and (start.queue or known.queue) not in host.queues:
             return None
-        if self.selected is not None and workflow not in self.selected:
+        if start.expires_at and start.is_expired(transaction.now):
+            return None
+        if self.selected is not None and start.workflow not in self.selected:
             return None
         has_slot = self._free_slots_in(transaction) > 0
         return c.Claim(host.key, known.code) if has_slot and self._is_registered(transaction) else None
@@ -177,8 +179,10 @@ class Claimer:
         for run in ready:
             if run.workflow not in known or run.format > NEWEST_FORMAT or host.left.get(run.key) == run.event:
                 continue
-            if host.queues is not None and known[run.workflow].queue not in host.queues:
+            if host.queues is not None and (run.queue or known[run.workflow].queue) not in host.queues:
                 continue
+            if run.expires_at and run.is_expired(transaction.now):
+                continue  # its timer cancels it: this transaction could no longer pass on its slot under a limit
             if self.selected is not None and not is_selected(run, self.selected, transaction.state_if_any):
                 continue
             cost = self._cost_of(run)
@@ -215,12 +219,12 @@ class Claimer:
 
     def _cost_of(self, run: RunState) -> int:
         """Return a run's cost in credit. A warm run is free, so it is never left to a worker that must replay it."""
-        return 0 if run.key in self._warm.copies else self._share.costs.get(run.workflow, 0)
+        return 0 if run.key in self._warm.copies else self._share.costs.get(run.queue or run.workflow, 0)
 
     def _credit_in(self, transaction: Transaction, *, is_drained: bool = False) -> float:
         """Return the credit that remains after the claims of a transaction."""
         costs = self._share.costs
-        spent = sum(costs.get(state.workflow, 0) for state, _ in transaction.claimed)
+        spent = sum(costs.get(state.queue or state.workflow, 0) for state, _ in transaction.claimed)
         return self._share.credit(is_drained=is_drained) - spent
 
     def _claim_ready(self, transaction: Transaction) -> tuple[bool, bool]:
@@ -233,13 +237,14 @@ class Claimer:
         queues, costs, credit = self._host.queues, self._share.costs, self._credit_in(transaction)
         known = [name for name, one in [*known_workflows().items()] if queues is None or one.queue in queues]
         names = known if credit > 0 else [name for name in known if name not in costs]
-        has_left = len(names) < len(known)
-        if not names:
+        chosen = None if queues is None else [queue for queue in queues if credit > 0 or queue not in costs]
+        has_left = len(names) < len(known) or len(chosen or ()) < len(queues or ())
+        if not names and not chosen:
             return False, has_left
-        cheapest = min(costs.get(name, 0) for name in names) if costs else 0
+        cheapest = min(costs.get(name, 0) for name in (*names, *(chosen or ()))) if costs else 0
         most = slots if credit >= slots * cheapest or not cheapest else ceil(credit / cheapest)
-        found = self._search(transaction, names, UNSUSPECTED, min(most, self._most_at_once))
-        has_more = found.has_suspects and self._claim_suspects(transaction, names)
+        found = self._search(transaction, names, chosen, UNSUSPECTED, min(most, self._most_at_once))
+        has_more = found.has_suspects and self._claim_suspects(transaction, names, chosen)
         for key in found.keys:
             if self._free_slots_in(transaction) <= 0:
                 return True, has_left
@@ -250,13 +255,13 @@ class Claimer:
         # Runs that other workers have locked are theirs to claim, or to report as ready again.
         return has_more or (found.has_more and bool(found.keys)), has_left
 
-    def _claim_suspects(self, transaction: Transaction, names: list[str]) -> bool:
+    def _claim_suspects(self, transaction: Transaction, names: list[str], chosen: list[str] | None) -> bool:
         """Claim the crash suspects that may begin now. Returns whether there were any."""
         found = 0
         for deaths, most in self._suspects.slots_by_deaths().items():
             slots = min(most, self._free_slots_in(transaction))
             if slots > 0 and not (deaths is PRIME_SUSPECTS and found):
-                for key in self._search(transaction, names, deaths, slots).keys:
+                for key in self._search(transaction, names, chosen, deaths, slots).keys:
                     self._take(transaction, key, inf)
                     found += 1
         return found > 0
@@ -278,15 +283,23 @@ class Claimer:
             self.claim(transaction, key)
         return cost
 
-    def _search(self, transaction: Transaction, names: list[str], deaths: range, most: int) -> Ready:
-        """Return the oldest ready runs of some workflows that this worker may execute, except those left to others."""
-        host, selected = self._host, self.selected
-        among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most
-        own = names if selected is None else [name for name in names if name in selected]
-        rows = transaction.rows("ready_runs", encode(own), *among)
-        if selected is not None and len(own) < len(names):
-            others = [name for name in names if name not in selected]
-            rows += transaction.rows("ready_children", encode(others), *among, encode(list(selected)))
+    def _search(
+        self, transaction: Transaction, names: list[str], chosen: list[str] | None, deaths: range, most: int
+    ) -> Ready:
+        """Return the oldest ready runs that this worker may execute, except those left to others.
+
+        They are of the workflows in `names`; or, if their start chose a queue, in one of the `chosen` (None for all).
+        """
+        host, selected, known = self._host, self.selected, [*known_workflows()]
+        among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most, encode(chosen)
+        if selected is None:
+            rows = transaction.rows("ready_runs", encode(names), *among, encode(known))
+        else:
+            own, all_own = (encode([name for name in some if name in selected]) for some in (names, known))
+            rows = transaction.rows("ready_runs", own, *among, all_own)
+            if not selected.issuperset(known):
+                rest, all_rest = (encode([name for name in some if name not in selected]) for some in (names, known))
+                rows += transaction.rows("ready_children", rest, *among, all_rest, encode(list(selected)))
         runs = sorted(run for found, _, _ in rows for run in decode(found))
         has_more = len(runs) > most or any(more for _, more, _ in rows)
         return Ready([key for _, key in runs[:most]], has_more, any(suspects for _, _, suspects in rows))
@@ -296,6 +309,10 @@ class Claimer:
         assert self._host.key is not None
         try:
             state = transaction.state(key)
+            if state.expires_at and state.is_expired(transaction.now):
+                transaction.apply(key, c.TimerDue())
+                transaction.keep()
+                return
             if state.deaths >= _limits.DEATHS_BEFORE_POISON and state.cancel == "none":
                 # A release up to 0.2.0 recovered it, and cannot read the count of a run in a later format.
                 transaction.apply(key, poison_request(transaction.next_request_key(), state.deaths))

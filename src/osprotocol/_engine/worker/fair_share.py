@@ -8,7 +8,8 @@ from collections.abc import Callable, Collection, Iterable
 from math import inf
 
 from osprotocol._clock import loop_s
-from osprotocol._runtime.versions import Peer, definitions_in
+from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in
+from osprotocol.workflow import known_workflows
 
 _PAUSE_S = 0.25
 """Runs that become ready within this time are one batch. It is also how long the others have to take their share."""
@@ -26,7 +27,7 @@ class FairShare:
         on_credit: called when there is credit again for runs that were left.
 
     Attributes:
-        costs: by workflow. Workflows that no other worker executes are missing, and free.
+        costs: by workflow, or by the queue that a start chose. What no other worker executes is missing, and free.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, on_credit: Callable[[], None]) -> None:
@@ -39,14 +40,16 @@ class FairShare:
         self._pause_s = _PAUSE_S
         self._pause: asyncio.TimerHandle | None = None
 
-    def set_peers(self, peers: Iterable[Peer], selected: Collection[str] | None) -> None:
-        """Compute the costs from the other workers that take runs. `selected` are the workflows of this worker."""
+    def set_peers(self, peers: Iterable[Peer], selected: Collection[str] | None, queues: Collection[str] = ()) -> None:
+        """Compute the costs from the other workers that take runs. `selected` and `queues` are this worker's."""
         others = Counter[str]()
         for peer in peers:
             names, known = definitions_in(peer.workflows, peer.accepts)
             # Workers that have selected the same workflow also share the children of its runs.
             if selected is not None and not names.isdisjoint(selected):
                 names |= known.keys() - selected
+            if not known_in(peer.accepts).keys().isdisjoint(known_workflows().copy()):
+                names |= queues_in(peer.queues, peer.accepts).intersection(queues)
             others.update(names)
         self.costs = {name: count + 1 for name, count in others.items()}
 

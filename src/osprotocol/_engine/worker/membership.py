@@ -25,6 +25,7 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._values.json import encode
 from osprotocol.engine import acting
 from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
@@ -83,6 +84,8 @@ class Membership:
             transaction.execute("forget_workers")
             key = int(scalar(transaction.rows("add_worker", worker_id, name, now, now, names)))
             transaction.execute("describe_worker", key, names, accepts)
+            if self._worker.queues is not None:
+                transaction.execute("set_worker_queues", key, encode(sorted(self._worker.queues)))
             transaction.execute("touch_worker", key, now, abandoned)
             self._unregister()
             self._store.liveness.register(key)  # before others can see the row and check its liveness

@@ -1,9 +1,12 @@
-"""Fires due timers: the sleeps, deadlines, expiries and retries of every run in the store, and schedules."""
+"""Fires due timers: the sleeps, deadlines, expiries and retries of every run in the store, schedules and ``keep``."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 from osprotocol._clock import US_PER_S, Clock, Timer
-from osprotocol._engine.runs import schedules
+from osprotocol._engine.runs import retention, schedules
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
@@ -11,6 +14,7 @@ from osprotocol._store.writer import Writer
 from osprotocol.errors import CorruptDatabaseError
 
 _DUE_AT_ONCE = 500
+_DELETED_AT_ONCE = 100
 _OTHERS_DUE_US = US_PER_S
 _POSTPONED_US = 10 * US_PER_S
 
@@ -21,7 +25,10 @@ class DueTimers:
     Its items are runs, by key, and schedules, by name. An item that fails is postponed.
     """
 
-    def __init__(self, worker: Worker, writer: Writer, clock: Clock) -> None:
+    def __init__(self, worker: Worker, writer: Writer, clock: Clock, on_deleted: Callable[[], None]) -> None:
+        self._on_deleted = on_deleted
+        self._is_deleting = False
+        self._delete_from = 0
         self._worker = worker
         self._writer = writer
         self._clock = clock
@@ -57,12 +64,17 @@ class DueTimers:
         self._sweeping, self._when, self._noted, self._items = True, None, None, []
         self._writer.put(FunctionOperation(self._do_due, self._done))
 
-    def _do_due(self, transaction: Transaction) -> tuple[list[int], int | None]:
+    def _do_due(self, transaction: Transaction) -> tuple[list[int], int | None, int | None]:
         me, now = self._worker.key, transaction.now
         ours: list[int] = []
         self._items, self._rejections = [], transaction.rejections
         postponed = self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
         found = transaction.keys("due_runs", now, me, now - _OTHERS_DUE_US, self._at_once + len(postponed))
+        [(due_at, expires_at, delete_at)] = transaction.rows("next_due", now)
+        if expires_at is not None and expires_at <= now:
+            expiring = transaction.rows("expiring_runs", now, self._at_once + len(postponed))
+            found += [key for key, at in expiring if at <= now]
+            expires_at = next((at for _, at in expiring if at > now), None)
         keys = [key for key in found if key not in postponed][: self._at_once]
         self._items += keys
         transaction.preload(keys)
@@ -75,7 +87,7 @@ class DueTimers:
             if len(transaction.item_errors) > failed:
                 postponed[key] = now + _POSTPONED_US
         upcoming = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
-        upcoming += [at for (at,) in transaction.rows("next_due", now) if at is not None]
+        upcoming += [at for at in (due_at, expires_at) if at is not None]
         elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, me)
         upcoming += [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
         scheduled = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
@@ -84,7 +96,7 @@ class DueTimers:
             upcoming.append(now)  # more may be due
         elif keys:
             upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
-        return ours, min(upcoming, default=None)
+        return ours, min(upcoming, default=None), delete_at
 
     def _take_schedule(self, name: str) -> bool:
         """Return whether this sweep handles a due schedule: not if it is postponed, or a reduced batch is full."""
@@ -105,11 +117,29 @@ class DueTimers:
                 self._arm(self._clock.now() + US_PER_S)
             return
         self._at_once = min(2 * self._at_once, _DUE_AT_ONCE)
-        ours, upcoming = operation.result
+        ours, upcoming, delete_at = operation.result
         for key in ours:
             self._worker.on_timer_due(key)
         if upcoming is not None:
             self.note(upcoming)
+        if delete_at is not None and not self._is_deleting:
+            self._delete_at(max(delete_at, self._delete_from))
+
+    def _delete_at(self, when: int) -> None:
+        """Delete a batch of runs whose ``keep`` has passed: in an operation of its own, which cannot fail a sweep."""
+        if when > self._clock.now():
+            self.note(when)
+        else:
+            self._is_deleting = True
+            self._writer.put(FunctionOperation(partial(retention.prune_outlived, most=_DELETED_AT_ONCE), self._deleted))
+
+    def _deleted(self, operation: Operation) -> None:
+        self._is_deleting = False
+        if operation.error is not None:
+            self._delete_from = self._clock.now() + _POSTPONED_US
+        elif not self._stopped:
+            self._on_deleted()
+        self.note(self._clock.now())
 
     def _is_of_an_item(self, error: BaseException) -> bool:
         """Return whether one item can have failed the whole commit. Otherwise the database itself has failed."""

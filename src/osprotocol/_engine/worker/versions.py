@@ -28,8 +28,11 @@ def own_definitions(worker: Worker) -> dict[str, Definition]:
 
 def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
     schedule = workflow.schedule if worker.stores_schedules else None
-    is_served = worker.serves(workflow)
-    return Definition(workflow.code, workflow._input_code, workflow.version, workflow.queue, is_served, schedule)
+    is_served, selected = worker.serves(workflow), worker.claimer.selected
+    is_target = selected is None or workflow.name in selected
+    return Definition(
+        workflow.code, workflow._input_code, workflow.version, workflow.queue, is_served, schedule, is_target
+    )
 
 
 def columns_for(definitions: dict[str, Definition], selected: Collection[str] | None) -> tuple[str, str]:
@@ -41,15 +44,15 @@ def columns_for(definitions: dict[str, Definition], selected: Collection[str] | 
 
 def reconsider(worker: Worker) -> None:
     """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
-    known, selected = own_definitions(worker), worker.claimer.selected
+    known, selected, queues = own_definitions(worker), worker.claimer.selected, worker.queues
 
     def is_ours(transaction: Transaction, key: int) -> bool:
         return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)
 
     def resume_some(transaction: Transaction) -> bool:
         resumed = 0
-        for key, workflow, payload in transaction.rows("stopped_runs"):
-            if workflow not in known or not known[workflow].is_served:
+        for key, workflow, queue, payload in transaction.rows("stopped_runs"):
+            if workflow not in known or not (queues is None or (queue or known[workflow].queue) in queues):
                 continue
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)

@@ -130,9 +130,9 @@ class Worker:
         """The number of attempts in memory that are not only waiting."""
         return len(self.attempts) - len(self._lingering)
 
-    def serves(self, workflow: Workflow[..., Any]) -> bool:
-        """Return whether a workflow is in one of this worker's queues."""
-        return self.queues is None or workflow.queue in self.queues
+    def serves(self, workflow: Workflow[..., Any], chosen: str | None = None) -> bool:
+        """Return whether this worker has the queue that a start has `chosen`, or else that of its workflow."""
+        return self.queues is None or (chosen or workflow.queue) in self.queues
 
     # ----------------------------------------------------------------- claiming
 
@@ -333,10 +333,10 @@ class Worker:
             self.callbacks.remember_options(state.id, workflow.run_options)
         return state.id
 
-    def check_options(self, workflow: Workflow[..., Any]) -> None:
+    def check_options(self, workflow: Workflow[..., Any], options: RunOptions) -> None:
         """Reject the functions in a start's options that only a worker of another queue could call."""
-        if not self.serves(workflow):
-            reject_functions(workflow.run_options, workflow.queue)
+        if not self.serves(workflow, options.queue):
+            reject_functions(options, options.queue or workflow.queue)
 
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
         """Store the progress of a run."""

@@ -124,7 +124,7 @@ class Host(Protocol):
     ) -> str:
         """Start a run without a parent for the code of `starter`, and return its id."""
 
-    def check_options(self, workflow: Workflow[..., Any]) -> None:
+    def check_options(self, workflow: Workflow[..., Any], options: RunOptions) -> None:
         """Reject the functions in a start's options that only a worker of another queue could call."""
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:

@@ -234,7 +234,7 @@ async def run_child(
             if chosen := await ask_before_start(attempt, branch, child, workflow.output, outcome_with):
                 return _outcome(child, chosen.value, None)
         if workflow.run_options.has_functions:
-            attempt.worker.check_options(workflow)
+            attempt.worker.check_options(workflow, workflow.run_options)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
     try:

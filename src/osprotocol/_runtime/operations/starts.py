@@ -106,7 +106,7 @@ async def start_run(
             chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
             return call.result_of(chosen)
-        attempt.worker.check_options(workflow)
+        attempt.worker.check_options(workflow, workflow.run_options)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
     await attempt.pass_boundary(branch, durable=False)

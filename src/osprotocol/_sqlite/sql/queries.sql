@@ -39,17 +39,20 @@ SELECT run FROM journal WHERE id > ?;
 -- so workflows without ready runs cost nothing.
 -- name: ready_runs
 WITH RECURSIVE heads (key) AS (
-  SELECT (SELECT key FROM runs WHERE {is_ready} AND workflow >= '' ORDER BY workflow, deaths LIMIT 1)
+  SELECT (SELECT key FROM runs WHERE {is_ready} AND {lane} >= '' ORDER BY {lane}, deaths LIMIT 1)
   UNION ALL
   SELECT coalesce(
-    (SELECT key FROM runs WHERE {is_ready} AND workflow = h.workflow AND deaths > h.deaths ORDER BY deaths LIMIT 1),
-    (SELECT key FROM runs WHERE {is_ready} AND workflow > h.workflow ORDER BY workflow, deaths LIMIT 1)
-  ) FROM heads JOIN runs h USING (key)
+    (SELECT key FROM runs WHERE {is_ready} AND {lane} = h.lane AND deaths > h.deaths ORDER BY deaths LIMIT 1),
+    (SELECT key FROM runs WHERE {is_ready} AND {lane} > h.lane ORDER BY {lane}, deaths LIMIT 1)
+  ) FROM heads JOIN (SELECT key, {lane} AS lane, deaths FROM runs) h USING (key)
 ), queues AS MATERIALIZED (
-  SELECT workflow, deaths FROM heads JOIN runs USING (key) WHERE workflow IN (SELECT value FROM json_each(?1))
+  SELECT {lane} AS lane, deaths FROM heads JOIN runs USING (key) WHERE CASE
+    WHEN queue IS NULL THEN workflow IN (SELECT value FROM json_each(?1))
+    ELSE (?6 = 'null' OR queue IN (SELECT value FROM json_each(?6))) AND workflow IN (SELECT value FROM json_each(?7))
+  END
 ), oldest AS MATERIALIZED (
   SELECT r.ready_at, r.key FROM queues CROSS JOIN runs r WHERE queues.deaths BETWEEN ?2 AND ?3 AND r.key IN (
-    SELECT key FROM runs c WHERE {is_ready} AND workflow = queues.workflow AND deaths = queues.deaths AND format <= {newest_format}
+    SELECT key FROM runs c WHERE {is_ready} AND {lane} = queues.lane AND deaths = queues.deaths AND format <= {newest_format}
     AND key NOT IN (SELECT value FROM json_each(?4)) {and_is_selected} ORDER BY ready_at LIMIT ?5 + 1
   ) ORDER BY r.ready_at, r.key LIMIT ?5 + 1
 ), chosen AS (
@@ -64,12 +67,18 @@ AND EXISTS (
     SELECT p.parent, p.workflow FROM runs p WHERE p.key = c.parent
     UNION ALL SELECT p.parent, p.workflow FROM above a JOIN runs p ON p.key = a.parent
   )
-  SELECT 1 FROM above WHERE workflow IN (SELECT value FROM json_each(?6))
+  SELECT 1 FROM above WHERE workflow IN (SELECT value FROM json_each(?8))
 );
+
+-- name: expiring_runs
+SELECT key, expires_at FROM runs WHERE {may_expire} ORDER BY expires_at LIMIT ?2;
 
 -- A batch of ready runs is counted with those that other workers have taken already.
 -- name: left_to_do
-SELECT iif(count(ready_at), count(ready_at) + count(owner), 0), min(due_at) FROM runs WHERE key IN (SELECT value FROM json_each(?));
+SELECT iif(count(ready_at), count(ready_at) + count(owner), 0), min(CASE
+  WHEN ended_at IS NOT NULL THEN {delete_at}
+  WHEN started_at IS NULL THEN coalesce(min(due_at, expires_at), due_at, expires_at) ELSE due_at
+END) FROM runs WHERE key IN (SELECT value FROM json_each(?));
 
 -- name: events_of_run_since
 SELECT number, at, type, status, position, name, digest, started_at, value, title FROM journal WHERE run = ? AND id > ?

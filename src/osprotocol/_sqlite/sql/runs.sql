@@ -117,12 +117,18 @@ CREATE TABLE runs (
   trace_context TEXT,
   format INTEGER NOT NULL DEFAULT 1,
   abandoned_step TEXT,
+  queue TEXT,
+  expires_at INTEGER,
+  keep_us INTEGER,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
 ) STRICT;
-CREATE INDEX runs_ready ON runs (workflow, deaths, ready_at) WHERE ready_at IS NOT NULL;
-CREATE INDEX runs_ready_children ON runs (workflow, deaths, ready_at) WHERE ready_at IS NOT NULL AND parent IS NOT NULL;
+CREATE INDEX runs_ready ON runs ((workflow || coalesce(' ' || queue, '')), deaths, ready_at) WHERE ready_at IS NOT NULL;
+CREATE INDEX runs_ready_children ON runs ((workflow || coalesce(' ' || queue, '')), deaths, ready_at)
+  WHERE ready_at IS NOT NULL AND parent IS NOT NULL;
+CREATE INDEX runs_expiring ON runs (expires_at) WHERE expires_at IS NOT NULL AND started_at IS NULL AND ended_at IS NULL;
+CREATE INDEX runs_kept ON runs ((ended_at + keep_us)) WHERE keep_us IS NOT NULL AND ended_at IS NOT NULL;
 CREATE INDEX runs_due ON runs (due_at) WHERE due_at IS NOT NULL;
 CREATE INDEX runs_owner ON runs (owner) WHERE owner IS NOT NULL;
 CREATE INDEX runs_parent ON runs (parent) WHERE parent IS NOT NULL;
@@ -315,7 +321,8 @@ CREATE TABLE workers (
   abandoned_threads INTEGER,
   stopped_at INTEGER,
   limits TEXT,
-  format INTEGER NOT NULL DEFAULT 1
+  format INTEGER NOT NULL DEFAULT 1,
+  queues TEXT
 ) STRICT;
 
 CREATE TABLE deleted_starts (

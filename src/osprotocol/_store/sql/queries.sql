@@ -32,7 +32,7 @@ SELECT {requests} FROM requests WHERE run = ? ORDER BY key;
 SELECT {requests} FROM requests WHERE run = ? AND position = ? ORDER BY length(id) DESC, id DESC LIMIT 1;
 
 -- name: stopped_runs
-SELECT r.key, r.workflow, q.payload FROM requests q JOIN runs r ON r.key = q.run
+SELECT r.key, r.workflow, r.queue, q.payload FROM requests q JOIN runs r ON r.key = q.run
 WHERE q.status = 'open' AND q.kind = 'attention' AND q.position IS NULL AND r.format <= {newest_format} ORDER BY q.key;
 
 -- name: find_request
@@ -56,15 +56,20 @@ SELECT at FROM journal WHERE run = ? ORDER BY number DESC LIMIT 1;
 SELECT number, at, type, status, position, name, digest, started_at, value, title, checksum FROM journal
 WHERE run = ? AND type IN ('run.completed', 'run.failed') ORDER BY number DESC LIMIT 1;
 
--- name: next_ready_workflow
-SELECT workflow, id, {ready_since} AS since FROM runs WHERE ready_at IS NOT NULL AND workflow > ?
-ORDER BY workflow, deaths, ready_at LIMIT 1;
+-- name: next_ready_lane
+SELECT {lane}, id, {ready_since} AS since FROM runs WHERE {place} IS NOT NULL AND {lane} > ?
+ORDER BY {lane}, deaths, {place} LIMIT 1;
 
 -- name: count_ready
-SELECT count(*) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) AND workflow = ?;
+SELECT count(*) FROM runs WHERE {place} IS NOT NULL AND {lane} = ?;
 
 -- name: ready_by_workflow
-SELECT workflow, count(*), min({ready_since}) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) GROUP BY workflow;
+SELECT min(workflow), count(*), min({ready_since}) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) GROUP BY {lane};
+
+-- The runs that need a worker of the queue that their start chose.
+-- name: count_by_chosen_queue
+SELECT workflow || '', queue, count(*) FROM runs
+WHERE /* indexed */ (ended_at IS NULL) AND queue IS NOT NULL AND status <> 'awaiting' GROUP BY 1, 2;
 
 -- Grouped by an expression, or the database would read all runs in the order of their workflows.
 -- name: due_by_workflow
@@ -74,8 +79,18 @@ WHERE due_at <= ? AND owner IS NULL AND ready_at IS NULL AND pause_at IS NULL GR
 -- name: due_runs
 SELECT key FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
 
+-- The next timer, and the first expiry and deletion, which may be past.
 -- name: next_due
-SELECT (SELECT due_at FROM runs WHERE due_at > ? ORDER BY due_at LIMIT 1);
+SELECT (SELECT due_at FROM runs WHERE due_at > ? ORDER BY due_at LIMIT 1),
+       (SELECT expires_at FROM runs WHERE {may_expire} ORDER BY expires_at LIMIT 1),
+       (SELECT {delete_at} FROM runs WHERE {is_kept} ORDER BY ended_at + keep_us LIMIT 1);
+
+-- name: outlived_runs
+SELECT key FROM runs WHERE {is_kept} AND ended_at + keep_us <= ? ORDER BY ended_at + keep_us LIMIT ?;
+
+-- By a tenth of its age, so that a run that stays needed is read ever less often.
+-- name: keep_longer
+UPDATE runs SET keep_us = (?2 - ended_at) / 10 * 11 WHERE key = ?1;
 
 -- name: due_elsewhere
 SELECT min(due_at) FROM runs WHERE due_at > ?1 AND due_at <= ?2 AND coalesce(owner, ?3) <> ?3;
@@ -112,6 +127,9 @@ UPDATE workers SET seen_at = ?2, abandoned_threads = ?3 WHERE key = ?1 AND statu
 -- name: describe_worker
 UPDATE workers SET workflows = ?2, accepts = ?3 WHERE key = ?1 AND status = 'alive';
 
+-- name: set_worker_queues
+UPDATE workers SET queues = ?2 WHERE key = ?1;
+
 -- name: stop_worker
 UPDATE workers SET seen_at = ?2, stopped_at = ?2 WHERE key = ?1 AND status = 'alive';
 
@@ -122,7 +140,7 @@ SELECT key FROM workers WHERE key = ? AND stopped_at IS NOT NULL;
 UPDATE workers SET status = ?2 WHERE key = ?1 AND status = 'alive';
 
 -- name: living_workers
-SELECT key, id, seen_at, workflows, accepts, abandoned_threads, stopped_at, format FROM workers
+SELECT key, id, seen_at, workflows, accepts, abandoned_threads, stopped_at, format, queues FROM workers
 WHERE status = 'alive' ORDER BY key;
 
 -- name: orphans
@@ -131,7 +149,7 @@ WHERE owner IS NOT NULL AND owner NOT IN (SELECT key FROM workers WHERE status =
 
 -- name: all_workers
 SELECT w.key, w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,
-       (SELECT count(*) FROM runs WHERE owner = w.key), (SELECT min(updated_at) FROM runs WHERE owner = w.key)
+       w.queues, (SELECT count(*) FROM runs WHERE owner = w.key), (SELECT min(updated_at) FROM runs WHERE owner = w.key)
 FROM workers w ORDER BY w.key DESC LIMIT ?;
 
 -- name: worker_status
@@ -485,13 +503,13 @@ SELECT key, id, origin FROM runs WHERE seed = ? AND origin IS NOT NULL;
 SELECT key FROM runs WHERE id = ?1 UNION ALL SELECT key FROM runs WHERE seed = ?1 AND origin IS NOT NULL;
 
 -- name: find_schedule
-SELECT {schedules} FROM schedules WHERE name = ?;
+SELECT {schedules_read} FROM schedules WHERE name = ?;
 
 -- name: all_schedules
-SELECT {schedules} FROM schedules ORDER BY name;
+SELECT {schedules_read} FROM schedules ORDER BY name;
 
 -- name: troubled_schedules
-SELECT {schedules} FROM schedules
+SELECT {schedules_read} FROM schedules
 WHERE paused_at IS NULL AND (next_at < ? OR error IS NOT NULL OR skipped_in_a_row > 1) ORDER BY name;
 
 -- name: schedules_set_by

@@ -22,7 +22,6 @@ from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import BackgroundLogHandler
 from osprotocol.cli.output import clean, pretty, say, to_json, write
-from osprotocol.cli.queues import Queues
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflow
@@ -87,7 +86,19 @@ async def run(
             "--each", metavar="FILE", help="Start a run for each line of FILE, with the line as JSON input, and exit."
         ),
     ] = None,
-    queue: Queues = None,
+    queue: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--queue",
+            metavar="NAME",
+            help="With --detach, --each or a server: the queue of the run. Otherwise the queues that this process "
+            "executes; repeatable, or with commas.",
+        ),
+    ] = None,
+    expires: Annotated[
+        str | None,
+        typer.Option("--expires", metavar="WHEN", help="Cancel the run unless it has begun by then; as --at."),
+    ] = None,
     quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Hide progress and log lines.")] = False,
 ) -> int:
     """Start a run and follow it until it ends.
@@ -100,16 +111,16 @@ async def run(
     on_timeout = on_timeout.lower()
     if on_timeout not in ("fail", "cancel", "continue"):
         raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {on_timeout!r}")
+    queues = chosen_queues(queue, "--queue") if queue else None
     options = RunOptions(
         timeout=Timeout(ms=duration(timeout, "--timeout"), on_timeout=on_timeout) if timeout else None,  # type: ignore[arg-type]
         retry=retry(retries) if retries else None,
         labels=labels(label or []),
         idempotency_key=key,
         start_at=None if at is None else start_time(at, "--at"),
+        expires=None if expires is None else start_time(expires, "--expires"),
+        queue=_queue_of_run(workflow, queues, only_starts=detach or each is not None or session.is_remote),
     )
-    if queue and (detach or each is not None or session.is_remote):
-        raise CommandError("--queue chooses what this process executes, but here it only starts runs; leave it out")
-    queues = chosen_queues(queue, known_queues(), "--queue") if queue else None
     scripted_answers = Answers(answers) if answers is not None else None
     workflow = workflow.with_options(options)
     if each is not None:
@@ -117,14 +128,14 @@ async def run(
     args, kwargs = await input_from(session, workflow, schema, words or [])
     if detach:
         return await _detach(session, workflow, (args, kwargs), target)
-    is_worker = not session.is_remote
+    is_worker, queues = not session.is_remote, None if session.is_remote else queues
     with Interrupts(may_ask=session.interactive) as interrupts, BackgroundLogHandler() as background_log:
         async with session.connect(worker=is_worker, create=True, purpose="one-off", queues=queues) as client:
             execution = await client.start(workflow, *args, **kwargs)
             background_log.follow(execution.id)
             if not quiet and not session.json and is_worker:
                 await _report_other_runs(client, execution)
-                if workflow.queue not in (queues or (DEFAULT_QUEUE,)):
+                if options.queue is None and workflow.queue not in (queues or (DEFAULT_QUEUE,)):
                     advice = f"to execute it here, add --queue {workflow.queue}"
                     say(f"run {execution.id} is for the workers of queue {workflow.queue!r}; {advice}")
             if not quiet and not session.json and not is_worker and execution.snapshot.stuck:
@@ -139,6 +150,15 @@ async def run(
                 return detached.exit_code
             await _print_result(session, workflow, execution)
             return _EXIT_CODE_BY_STATUS[status]
+
+
+def _queue_of_run(workflow: Workflow[..., Any], queues: frozenset[str] | None, *, only_starts: bool) -> str | None:
+    """Return the queue that ``--queue`` gives the run. If this process executes runs, only an undeclared one does."""
+    if queues and not only_starts:
+        queues = None if workflow.queue in queues else queues - {DEFAULT_QUEUE, *known_queues()}
+    if queues and len(queues) > 1:
+        raise CommandError(f"--queue: a run is in one queue, not in {' and '.join(sorted(queues))}")
+    return min(queues or (), default=None)
 
 
 async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any], dict[str, Any] | None]:
@@ -181,8 +201,8 @@ async def _detach(session: Session, workflow: Workflow[..., Any], arguments: Arg
     session.write(snapshot, snapshot.id)
     if snapshot.stuck and not session.is_remote:
         problem, options = "has this workflow", ""
-        if workflow.queue != DEFAULT_QUEUE:
-            problem, options = f"serves queue {workflow.queue!r}", f" --queue {workflow.queue}"
+        if (queue := workflow.run_options.queue or workflow.queue) != DEFAULT_QUEUE:
+            problem, options = f"serves queue {queue!r}", f" --queue {queue}"
         say(f"no running worker {problem}; start one with: osp worker {shlex.quote(clean(target))}{options}")
     return ExitCode.SUCCESS
 

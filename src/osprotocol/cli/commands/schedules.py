@@ -18,7 +18,7 @@ from osprotocol.cli.output import clean, instant, say, short, to_json, when, wri
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
-from osprotocol.cli.values import moment
+from osprotocol.cli.values import duration, moment
 from osprotocol.client import Client
 from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError
 from osprotocol.protocol.http import RunIds
@@ -75,6 +75,10 @@ async def schedule_add(
             help="If the last run has not ended: skip the new run, allow both, or cancel the last one.",
         ),
     ] = "skip",
+    queue: Annotated[str | None, typer.Option("--queue", metavar="NAME", help="Queue of its runs.")] = None,
+    expires: Annotated[
+        str | None, typer.Option("--expires", metavar="DURATION", help="Cancel a run that would begin this much late.")
+    ] = None,
     by: By = None,
 ) -> None:
     """Create or replace a schedule, which starts a workflow at set times.
@@ -82,14 +86,15 @@ async def schedule_add(
     The runs have the options of the workflow, such as retries.
     """
     workflow, schema = await find_target(session, target)
+    workflow = workflow.with_options(queue=queue, expires=None if expires is None else duration(expires, "--expires"))
     args, kwargs = await input_from(session, workflow, schema, words or [])
     async with session.connect(create=True) as client:
         run = client.create_run(workflow, *args, **kwargs)
         schedule = await client.schedule(name, rule, run, zone=zone, overlap=overlap.lower(), by=by)  # type: ignore[arg-type]
         alive = [one for one in await client.workers() if one.status == "alive"]
     session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
-    if not session.json and not any(workflow.name in one.workflows for one in alive):
-        options = "" if workflow.queue == DEFAULT_QUEUE else f" --queue {workflow.queue}"
+    if not session.json and not any(queue in one.queues if queue else workflow.name in one.workflows for one in alive):
+        options = "" if (queue or workflow.queue) == DEFAULT_QUEUE else f" --queue {queue or workflow.queue}"
         say(f"to start and execute its runs, start a worker: osp worker {shlex.quote(clean(target))}{options}")
 
 

@@ -86,10 +86,17 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         cycle for cycle in await here.services.diagnostics.deadlocks() if all(who.sees(one.workflow) for one in cycle)
     ]
     orphans = await _orphans(here, statistics, living) if living else {}
+    queue_by_orphan, counted = await _queues_of(here, list(orphans)), set(orphans)
+    for name, queue, runs, has_worker in await here.services.diagnostics.chosen_queues() if living else ():
+        if has_worker and name in counted:
+            orphans[name] -= runs
+        elif not has_worker and name not in counted and who.sees(name):
+            orphans[name], queue_by_orphan[name] = orphans.get(name, 0) + runs, queue
+    orphans = {name: runs for name, runs in orphans.items() if runs > 0}
     overview = Overview(
         workers=len(living),
         orphans=orphans,
-        queue_by_orphan=await _queues_of(here, list(orphans)),
+        queue_by_orphan={name: queue for name, queue in queue_by_orphan.items() if name in orphans},
         unhealthy=[worker for worker in living if worker.problem is not None],
         deadlocks=len(deadlocks),
         period=period.words,
