@@ -49,8 +49,8 @@ def test_a_cancelled_task_has_failed(facts):
     assert (status, error, "not needed" in text) == ("FAILED", "RunCancelledError", True)
 
 
-def test_another_queue_has_a_workflow_of_its_own(facts):
-    assert facts["queues"] == ["tests.django.store.tasks.add", "tests.django.store.tasks.add:mail"]
+def test_another_queue_uses_the_same_workflow(facts):
+    assert facts["queues"] == ["tests.django.store.tasks.add"] * 2
 
 
 def test_only_the_whole_id_of_a_task_finds_a_result(facts):

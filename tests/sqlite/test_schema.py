@@ -143,6 +143,8 @@ def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str) ->
             if key > 1:
                 start = start._replace(parent=1, parent_id="run1", position=str(key), depth=1)
             connection.execute(QUERIES["insert_run"], row_of(decide(None, start, key).state))
+            elsewhere = start._replace(key=1_000 + key, id=f"other{key}", queue="other")
+            connection.execute(QUERIES["insert_run"], row_of(decide(None, elsewhere, 1).state))
         connection.set_progress_handler(lambda: bool(counted.append(1)), 1)
         selected = ('["flow1"]',) if name == "ready_children" else ()
         names = '["flow0", "flow2"]'
