@@ -33,7 +33,7 @@ from langgraph.types import Command, interrupt
 from pydantic import BaseModel
 
 from osprotocol import Context, Retry, current_context, current_step, step, testing, workflow
-from osprotocol.agents._langchain_model import content_of
+from osprotocol.agents._langchain.model import content_of
 from osprotocol.agents.langchain import Durable, durable_model
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy
 from osprotocol.errors import InvalidAnswerError, RunFailedError, WorkflowDefinitionError

@@ -12,7 +12,7 @@ from langchain_core.messages import AIMessage, AIMessageChunk, HumanMessage, Rem
 from langgraph.types import Command, Overwrite, Send
 from pydantic import BaseModel
 
-from osprotocol.agents._langchain_values import GraphValues
+from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import InvalidValueError
 
 pytestmark = pytest.mark.agents

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from importlib import import_module
 
 _WATCHERS: dict[str, str] = {
-    "agents.function_schema": "osprotocol.agents._openai_warnings",
-    "langchain_core.callbacks": "osprotocol.agents._langchain_warnings",
-    "pydantic_ai.agent": "osprotocol.agents._pydantic_ai_warnings",
+    "agents.function_schema": "osprotocol.agents._openai.warnings",
+    "langchain_core.callbacks": "osprotocol.agents._langchain.warnings",
+    "pydantic_ai.agent": "osprotocol.agents._pydantic_ai.warnings",
 }
 """By a module that only the framework has, the module that starts watching it when imported."""
 

@@ -25,8 +25,8 @@ from claude_agent_sdk import (
 )
 from claude_agent_sdk.types import DeferredToolUse, HookCallback
 
-from osprotocol.agents._claude_totals import Turns, added_up, out_of_turns, session_error, spent_in
-from osprotocol.agents._closures import ClosedOver
+from osprotocol.agents._claude.closures import ClosedOver
+from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, edit_notice, outcome_of
 from osprotocol.agents._hosted import about, as_step
 from osprotocol.agents._verdicts import Verdict

@@ -32,10 +32,10 @@ from osprotocol.agents._hosted import (
     step_records,
     workflow_context,
 )
-from osprotocol.agents._langchain_graphs import install
-from osprotocol.agents._langchain_model import content_of, durable_model, refuse_sync, step_name_of, with_steps
-from osprotocol.agents._langchain_tools import Handler, Result, ToolStep
-from osprotocol.agents._langchain_warnings import effectless_tools
+from osprotocol.agents._langchain.graphs import install
+from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
+from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
+from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._verdicts import History, Verdict, may_have_verdicts
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError

@@ -17,13 +17,13 @@ from langgraph.types import Command, GraphOutput, Interrupt
 
 from osprotocol._definition.options import approval_config
 from osprotocol.agents._hosted import about, as_first_seen
-from osprotocol.agents._langchain_graphs import content_of_input, deltas_of
-from osprotocol.agents._langchain_interrupts import answers_to
-from osprotocol.agents._langchain_threads import Thread
-from osprotocol.agents._langgraph_nodes import Rewriter
-from osprotocol.agents._langgraph_savers import Memory
-from osprotocol.agents._langgraph_state import message_keys, with_input_ids
-from osprotocol.agents._langgraph_steps import GraphRun
+from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
+from osprotocol.agents._langgraph.interrupts import answers_to
+from osprotocol.agents._langgraph.nodes import Rewriter
+from osprotocol.agents._langgraph.savers import Memory
+from osprotocol.agents._langgraph.state import message_keys, with_input_ids
+from osprotocol.agents._langgraph.steps import GraphRun
+from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
 

@@ -12,18 +12,18 @@ require_extra("openai-agents", "osprotocol.agents.openai")
 
 from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, UserError, gen_trace_id
 
-from osprotocol.agents import _openai_models, _openai_runner, _openai_tools
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of
-from osprotocol.agents._openai_scope import Options, Scope, scope
-from osprotocol.agents._openai_sessions import problem_of
+from osprotocol.agents._openai import models, runner, tools
+from osprotocol.agents._openai.scope import Options, Scope, scope
+from osprotocol.agents._openai.sessions import problem_of
 from osprotocol.agents.policy import Policy
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
 
-_openai_models.install()
-_openai_tools.install()
-_openai_runner.install()
+models.install()
+tools.install()
+runner.install()
 
 T = TypeVar("T")
 

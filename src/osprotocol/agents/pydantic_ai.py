@@ -44,12 +44,12 @@ from osprotocol.agents._hosted import (
     running_step,
     workflow_context,
 )
-from osprotocol.agents._pydantic_ai_approvals import Approvals, add_notices
-from osprotocol.agents._pydantic_ai_model import AskedInStep
-from osprotocol.agents._pydantic_ai_outputs import kind_in
-from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
-from osprotocol.agents._pydantic_ai_steps import InSteps, Messages, Steps, called_tool, leave_function_step
-from osprotocol.agents._pydantic_ai_values import WithTypes
+from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
+from osprotocol.agents._pydantic_ai.model import AskedInStep
+from osprotocol.agents._pydantic_ai.outputs import kind_in
+from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
+from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, leave_function_step
+from osprotocol.agents._pydantic_ai.values import WithTypes
 from osprotocol.agents.policy import Policy
 from osprotocol.context import current_context
 

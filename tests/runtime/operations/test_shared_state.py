@@ -27,7 +27,7 @@ from pydantic import BaseModel, PrivateAttr
 from osprotocol import Retry, current_context, testing, workflow
 from osprotocol._values.state.patches import PatchReader, PatchWriter
 from osprotocol._values.state.snapshots import Snapshot
-from osprotocol.agents._closures import ClosedOver
+from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._hosted import about, as_first_seen, as_step
 from osprotocol.errors import RunFailedError
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import fields
 from typing import Any
 
-from osprotocol.agents._openai_scope import Scope, current_scope
+from osprotocol.agents._openai.scope import Scope, current_scope
 
 Substitute = Callable[[Scope, Any, Any], Any]
 """What the SDK gets, for the object that it reads from and the value of the attribute."""

@@ -29,9 +29,9 @@ from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._hosted import StepSettings, as_step, name_without_suffix, settings_of, warn
-from osprotocol.agents._pydantic_ai_context import ContextChanges
-from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
-from osprotocol.agents._pydantic_ai_values import AsJson
+from osprotocol.agents._pydantic_ai.context import ContextChanges
+from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
+from osprotocol.agents._pydantic_ai.values import AsJson
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 

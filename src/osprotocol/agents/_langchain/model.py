@@ -20,10 +20,10 @@ from langchain_core.runnables import Runnable, RunnableSerializable, ensure_conf
 from langchain_core.tracers.context import register_configure_hook
 
 from osprotocol.agents._hosted import StepSettings, as_step, exposing, is_old_journal, running_step, workflow_context
-from osprotocol.agents._langchain_events import Events, dump_result, load_result
-from osprotocol.agents._langchain_usage import metering
-from osprotocol.agents._langchain_values import WithEffects
-from osprotocol.agents._langchain_warnings import STORED
+from osprotocol.agents._langchain.events import Events, dump_result, load_result
+from osprotocol.agents._langchain.warnings import STORED
+from osprotocol.agents._langgraph.usage import metering
+from osprotocol.agents._langgraph.values import WithEffects
 from osprotocol.context import CurrentStep
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 

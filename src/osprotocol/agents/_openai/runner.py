@@ -8,9 +8,9 @@ from typing import Any, cast
 from agents import Agent, Runner, RunResult, RunResultStreaming, RunState
 
 from osprotocol.agents._hosted import about, is_old_journal, warn
-from osprotocol.agents._openai_scope import Scope, current_scope, scope
-from osprotocol.agents._openai_sessions import SessionInSteps, problem_of
-from osprotocol.agents._openai_warnings import NOT_DURABLE
+from osprotocol.agents._openai.scope import Scope, current_scope, scope
+from osprotocol.agents._openai.sessions import SessionInSteps, problem_of
+from osprotocol.agents._openai.warnings import NOT_DURABLE
 from osprotocol.context import current_context
 
 _NESTED = "Runner.run"

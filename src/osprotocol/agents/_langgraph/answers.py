@@ -24,11 +24,11 @@ from langgraph.pregel import Pregel
 
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol.agents._hosted import is_hosted, takes_new_path, warn
-from osprotocol.agents._langchain_interrupts import Scratch
-from osprotocol.agents._langchain_keys import caller, with_all_tools
-from osprotocol.agents._langchain_threads import RESUME, Thread
-from osprotocol.agents._langgraph_savers import NodeSaver
-from osprotocol.agents._langgraph_state import digest_of
+from osprotocol.agents._langgraph.interrupts import Scratch
+from osprotocol.agents._langgraph.keys import caller, with_all_tools
+from osprotocol.agents._langgraph.savers import NodeSaver
+from osprotocol.agents._langgraph.state import digest_of
+from osprotocol.agents._langgraph.threads import RESUME, Thread
 from osprotocol.errors import WorkflowDefinitionError
 
 SEND, _SCRATCHPAD, _TASK = "__pregel_send", "__pregel_scratchpad", "__pregel_task_id"

@@ -24,16 +24,16 @@ from pydantic import ValidationError
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, exposing
-from osprotocol.agents._langchain_answers import SEND, current_answers
-from osprotocol.agents._langchain_events import Events, add_event
-from osprotocol.agents._langchain_graphs import FROM_GRAPH
-from osprotocol.agents._langchain_interrupts import Scratch
-from osprotocol.agents._langchain_keys import Visit
-from osprotocol.agents._langchain_model import step_name_of
-from osprotocol.agents._langchain_store import StepStore, noting_writes
-from osprotocol.agents._langchain_threads import Thread
-from osprotocol.agents._langchain_values import GraphValues, WithEffects
-from osprotocol.agents._langgraph_state import digest_of
+from osprotocol.agents._langchain.events import Events, add_event
+from osprotocol.agents._langchain.graphs import FROM_GRAPH
+from osprotocol.agents._langchain.model import step_name_of
+from osprotocol.agents._langgraph.answers import SEND, current_answers
+from osprotocol.agents._langgraph.interrupts import Scratch
+from osprotocol.agents._langgraph.keys import Visit
+from osprotocol.agents._langgraph.state import digest_of
+from osprotocol.agents._langgraph.store import StepStore, noting_writes
+from osprotocol.agents._langgraph.threads import Thread
+from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.context import Context, current_context
 from osprotocol.errors import WorkflowDefinitionError
 

@@ -13,7 +13,7 @@ from agents.memory import is_openai_responses_compaction_aware_session
 from pydantic_core import to_jsonable_python
 
 from osprotocol.agents._hosted import as_step, has_steps, warn
-from osprotocol.agents._openai_proxies import Proxy, awaited
+from osprotocol.agents._openai.proxies import Proxy, awaited
 from osprotocol.context import Context, current_context, current_step
 
 _METHODS = ("get_items", "add_items", "pop_item", "clear_session")

@@ -9,7 +9,7 @@ from pydantic_ai.tools import RunContext
 
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.tagged.objects import dump_tagged, load_tagged
-from osprotocol.agents._pydantic_ai_usage import as_usage, metered
+from osprotocol.agents._pydantic_ai.usage import as_usage, metered
 
 _CHANGES = "osprotocol_changes"
 """The key in the result of a step, or the attribute of its error, that carries them."""

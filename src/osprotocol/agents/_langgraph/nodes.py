@@ -18,13 +18,13 @@ from langgraph.constants import END, START
 from langgraph.pregel import Pregel
 
 from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, warn
-from osprotocol.agents._langchain_answers import Answers, using
-from osprotocol.agents._langchain_store import StepStore
-from osprotocol.agents._langchain_values import GraphValues
-from osprotocol.agents._langgraph_retries import without_delays
-from osprotocol.agents._langgraph_savers import is_on
-from osprotocol.agents._langgraph_state import message_keys, with_input_ids
-from osprotocol.agents._langgraph_steps import CALL, GraphRun, NodeStep, above, as_async, place_of
+from osprotocol.agents._langgraph.answers import Answers, using
+from osprotocol.agents._langgraph.retries import without_delays
+from osprotocol.agents._langgraph.savers import is_on
+from osprotocol.agents._langgraph.state import message_keys, with_input_ids
+from osprotocol.agents._langgraph.steps import CALL, GraphRun, NodeStep, above, as_async, place_of
+from osprotocol.agents._langgraph.store import StepStore
+from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import WorkflowDefinitionError
 
 Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"

@@ -13,8 +13,8 @@ from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
 from pydantic_core import to_jsonable_python
 
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded
-from osprotocol.agents._openai_proxies import Proxy, Substitute, substitute
-from osprotocol.agents._openai_scope import Scope
+from osprotocol.agents._openai.proxies import Proxy, Substitute, substitute
+from osprotocol.agents._openai.scope import Scope
 from osprotocol.agents._prices import spend
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_step

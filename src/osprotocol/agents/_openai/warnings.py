@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol.agents._hosted import warn
-from osprotocol.agents._openai_scope import scope
+from osprotocol.agents._openai.scope import scope
 
 NOT_DURABLE = (
     "Runner.run and Runner.run_streamed are not durable: a replay repeats their requests and their tools; "

@@ -22,14 +22,14 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, warn
-from osprotocol.agents._langchain_answers import SEND, Answers, using
-from osprotocol.agents._langchain_keys import Calls, Visit, with_all_tools
-from osprotocol.agents._langchain_store import StepStore, noting_writes
-from osprotocol.agents._langchain_usage import metering
-from osprotocol.agents._langchain_values import GraphValues, WithEffects
-from osprotocol.agents._langgraph_retries import wait_for_try
-from osprotocol.agents._langgraph_savers import NodeSaver
-from osprotocol.agents._langgraph_state import parts_of_state, with_message_ids, with_state, without_state
+from osprotocol.agents._langgraph.answers import SEND, Answers, using
+from osprotocol.agents._langgraph.keys import Calls, Visit, with_all_tools
+from osprotocol.agents._langgraph.retries import wait_for_try
+from osprotocol.agents._langgraph.savers import NodeSaver
+from osprotocol.agents._langgraph.state import parts_of_state, with_message_ids, with_state, without_state
+from osprotocol.agents._langgraph.store import StepStore, noting_writes
+from osprotocol.agents._langgraph.usage import metering
+from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 

@@ -15,7 +15,7 @@ from langchain_core.tracers import LangChainTracer
 from langchain_core.tracers.context import register_configure_hook
 
 from osprotocol.agents._hosted import running_step
-from osprotocol.agents._langchain_values import GraphValues
+from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import InvalidValueError
 
 _VALUES = GraphValues()

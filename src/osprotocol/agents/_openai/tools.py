@@ -46,9 +46,9 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
-from osprotocol.agents._openai_models import dump_usage, load_usage
-from osprotocol.agents._openai_proxies import Proxy, awaited, substitute
-from osprotocol.agents._openai_scope import Scope, ToolCall, current_scope, scope
+from osprotocol.agents._openai.models import dump_usage, load_usage
+from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
+from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_context
 from osprotocol.errors import InvalidOptionError

@@ -21,8 +21,8 @@ from osprotocol._runtime.core.running_steps import RunningStep, executing_attemp
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
 from osprotocol.agents._hosted import record_of, running_step, takes_new_path, warn
-from osprotocol.agents._langchain_skips import AnswerGuard
-from osprotocol.agents._langgraph_state import digest_of
+from osprotocol.agents._langgraph.skips import AnswerGuard
+from osprotocol.agents._langgraph.state import digest_of
 
 _JOIN_S = 60
 """How long a question waits for the other tools of its node, one of which may never report its end."""

@@ -14,8 +14,8 @@ from langgraph.store.memory import InMemoryStore
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered
-from osprotocol.agents._langchain_threads import token_of
-from osprotocol.agents._langchain_values import GraphValues, WithEffects
+from osprotocol.agents._langgraph.threads import token_of
+from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 
 _VALUES = GraphValues()
 _writes: ContextVar[list[Any] | None] = ContextVar("osprotocol_langchain_store_writes", default=None)

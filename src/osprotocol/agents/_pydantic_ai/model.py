@@ -12,7 +12,7 @@ from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.settings import ModelSettings
 from pydantic_ai.tools import RunContext
 
-from osprotocol.agents._pydantic_ai_usage import spend_response
+from osprotocol.agents._pydantic_ai.usage import spend_response
 from osprotocol.context import CurrentStep
 
 

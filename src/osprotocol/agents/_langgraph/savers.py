@@ -9,8 +9,8 @@ from typing import Any
 from langgraph.checkpoint.base import BaseCheckpointSaver
 
 from osprotocol._values.identity.copies import Copier
-from osprotocol.agents._langchain_interrupts import Scratch
-from osprotocol.agents._langchain_threads import Questions, Thread, interrupts_in
+from osprotocol.agents._langgraph.interrupts import Scratch
+from osprotocol.agents._langgraph.threads import Questions, Thread, interrupts_in
 from osprotocol.errors import WorkflowDefinitionError
 
 _PLACE = ("checkpoint_ns", "checkpoint_id")

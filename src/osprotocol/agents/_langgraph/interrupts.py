@@ -14,7 +14,7 @@ from pydantic_core import to_json
 from osprotocol import _limits
 from osprotocol._values.schemas.reader import resolve
 from osprotocol.agents._hosted import about
-from osprotocol.agents._langchain_threads import OwnSaver, Questions, interrupts_in
+from osprotocol.agents._langgraph.threads import OwnSaver, Questions, interrupts_in
 from osprotocol.agents.consent import consent
 from osprotocol.agents.policy import Ask
 from osprotocol.context import Context, current_context

@@ -12,7 +12,7 @@ from pydantic_ai.output import Choices, NativeOutput, OutputContext, PromptedOut
 from pydantic_ai.tools import RunContext
 from pydantic_core import from_json
 
-from osprotocol.agents._pydantic_ai_run import run_of
+from osprotocol.agents._pydantic_ai.run import run_of
 
 
 def kind_in(output: RawOutput) -> str | None:

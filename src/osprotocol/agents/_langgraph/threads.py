@@ -17,8 +17,8 @@ from langgraph.types import Command, Interrupt
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted
-from osprotocol.agents._langchain_checkpoints import CheckpointLog
-from osprotocol.agents._langgraph_state import digest_of
+from osprotocol.agents._langgraph.checkpoints import CheckpointLog
+from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.context import Context, current_context
 
 RESUME = "__resume__"

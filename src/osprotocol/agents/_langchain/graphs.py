@@ -22,12 +22,12 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, wait_for_exposed, warn
-from osprotocol.agents._langchain_answers import matching_nodes
-from osprotocol.agents._langchain_interrupts import Scratch, answers_to
-from osprotocol.agents._langchain_model import content_of
-from osprotocol.agents._langchain_store import StepStore
-from osprotocol.agents._langchain_threads import OwnSaver, Thread
-from osprotocol.agents._langgraph_state import message_keys, with_input_ids
+from osprotocol.agents._langchain.model import content_of
+from osprotocol.agents._langgraph.answers import matching_nodes
+from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
+from osprotocol.agents._langgraph.state import message_keys, with_input_ids
+from osprotocol.agents._langgraph.store import StepStore
+from osprotocol.agents._langgraph.threads import OwnSaver, Thread
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, running

@@ -23,8 +23,8 @@ from pydantic_core import to_jsonable_python
 from osprotocol._lifecycle.schema import problems_in, problems_of
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, current_rule, decide, may_hold, stop_if_removed
 from osprotocol.agents._hosted import host_records, is_hosted_recorded, is_replaying, step_records
-from osprotocol.agents._pydantic_ai_outputs import function_of
-from osprotocol.agents._pydantic_ai_run import AgentRun, run_of
+from osprotocol.agents._pydantic_ai.outputs import function_of
+from osprotocol.agents._pydantic_ai.run import AgentRun, run_of
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
 

@@ -1,0 +1,1 @@
+"""The parts of LangChain's `Durable`. Its agents are graphs, so they build on `_langgraph`."""

@@ -1,0 +1,1 @@
+"""The parts of Pydantic AI's `Durable`."""
