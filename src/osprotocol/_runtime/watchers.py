@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from contextvars import Context
 from importlib import import_module
 
 _WATCHERS: dict[str, str] = {
@@ -25,6 +26,6 @@ def load_watchers(warn: Callable[[str], None]) -> None:
     for framework in [name for name in _WATCHERS if name in sys.modules]:
         watcher = _WATCHERS.pop(framework)
         try:
-            import_module(watcher)
+            Context().run(import_module, watcher)  # outside the run, which a missing internal would fail
         except ImportError as error:  # a version of the framework that no adapter is for
             warn(f"calls of {framework.partition('.')[0]} that are not durable go unnoticed: {error}")

@@ -108,15 +108,21 @@ def warn(text: str, *, in_steps: bool = False) -> None:
 
 
 @contextmanager
-def about(content: Any) -> Iterator[None]:
-    """Say what the operation that is awaited in this block is about; see `as_step`."""
-    subject, topic = _subject_and_topic(content)
-    tokens = subject_of_next.set(subject), _topic.set(topic)
+def setting(variable: ContextVar[Any], value: Any) -> Iterator[None]:
+    """Give a context variable a value in the block."""
+    token = variable.set(value)
     try:
         yield
     finally:
-        subject_of_next.reset(tokens[0])
-        _topic.reset(tokens[1])
+        variable.reset(token)
+
+
+@contextmanager
+def about(content: Any) -> Iterator[None]:
+    """Say what the operation that is awaited in this block is about; see `as_step`."""
+    subject, topic = _subject_and_topic(content)
+    with setting(subject_of_next, subject), setting(_topic, topic):
+        yield
 
 
 @contextmanager

@@ -21,7 +21,9 @@ from claude_agent_sdk import (
     ResultMessage,
     SessionStore,
     StreamEvent,
+    create_sdk_mcp_server,
     query,
+    tool,
 )
 from claude_agent_sdk.types import DeferredToolUse, HookCallback
 
@@ -29,6 +31,7 @@ from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, edit_notice, outcome_of
 from osprotocol.agents._hosted import about, as_step
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._verdicts import Verdict
 from osprotocol.agents.consent import ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
@@ -76,6 +79,10 @@ async def run_claude(
         ClaudeSDKError: the session failed, as in `query`.
     """
     options = options or ClaudeAgentOptions()
+    if options.mcp_servers:
+        probe = tool("probe", "", {})(lambda _: None)
+        is_found = ClosedOver(create_sdk_mcp_server("probe", tools=[probe])).has_found(probe.handler)
+        require_internal(is_found, "claude-agent-sdk", "a server that shows the functions of its tools")
     variables = ClosedOver(options.hooks, options.can_use_tool, options.mcp_servers, options.stderr, on_message)
     decided: dict[str, Outcome] = {}
     past: list[_Part] = []

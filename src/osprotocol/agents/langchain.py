@@ -28,6 +28,7 @@ from osprotocol.agents._hosted import (
     about,
     host_records,
     is_old_journal,
+    setting,
     settings_of,
     step_records,
     workflow_context,
@@ -213,11 +214,8 @@ async def _validate(request: ToolCallRequest, handler: Handler) -> Result | None
         coroutine=accept,
         handle_validation_error=tool.handle_validation_error,
     )
-    token = effectless_tools.set(effectless_tools.get() | {tool.name})
-    try:
+    with setting(effectless_tools, effectless_tools.get() | {tool.name}):
         result = await handler(request.override(tool=stand_in))
-    finally:
-        effectless_tools.reset(token)
     return None if is_valid else result
 
 

@@ -16,11 +16,11 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command, GraphOutput, Interrupt
 
 from osprotocol._definition.options import approval_config
+from osprotocol._values.identity.copies import Copier
 from osprotocol.agents._hosted import about, as_first_seen
 from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
-from osprotocol.agents._langgraph.interrupts import answers_to
+from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
 from osprotocol.agents._langgraph.nodes import Rewriter
-from osprotocol.agents._langgraph.savers import Memory
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun
 from osprotocol.agents._langgraph.threads import Thread
@@ -84,7 +84,7 @@ async def run_graph(
     async def drive() -> Any:
         given = with_input_ids(input, message_keys(graph), "")
         if not isinstance(graph.checkpointer, BaseCheckpointSaver):
-            own = durable.copy({"checkpointer": Memory()})
+            own = durable.copy({"checkpointer": Scratch(lambda value: Copier().copy(value))})
             return await finish(own, given, {**options, "durability": "sync"})
         thread = Thread(graph.checkpointer, deltas_of(graph))
         try:

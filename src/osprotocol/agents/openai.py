@@ -14,6 +14,7 @@ from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, User
 
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai import models, runner, tools
 from osprotocol.agents._openai.scope import Options, Scope, scope
 from osprotocol.agents._openai.sessions import problem_of
@@ -83,6 +84,9 @@ async def run_agent(
                 current.options.raise_rejection()
                 raise
             current.options.raise_rejection()
+            require_internal(
+                current.proxies or not result.raw_responses, "openai-agents", "a visible read of the model"
+            )
             if not result.interruptions:
                 return result
             state = result.to_state()

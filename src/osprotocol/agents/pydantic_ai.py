@@ -42,6 +42,7 @@ from osprotocol.agents._hosted import (
     is_old_journal,
     label_of,
     running_step,
+    setting,
     workflow_context,
 )
 from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
@@ -164,15 +165,12 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         handler: WrapToolExecuteHandler,
     ) -> Any:
         await self._approvals.check(ctx, call, tool_def, args)
-        token = called_tool.set(call.tool_name)
-        try:
+        with setting(called_tool, call.tool_name):
             result = super().wrap_tool_execute(ctx, call=call, tool_def=tool_def, args=args, handler=handler)
             if tool_def.durable is not False or not self.in_durable_context:
                 return await result
             # Its steps, for example those of another agent, must not be taken for those of another call.
             return await current_context().host(result, key=f"{run_of(ctx).label} {call.tool_call_id}")
-        finally:
-            called_tool.reset(token)
 
     def get_wrapper_toolset(self, toolset: AbstractToolset[AgentDepsT]) -> AbstractToolset[AgentDepsT] | None:
         durable = super().get_wrapper_toolset(toolset)

@@ -40,6 +40,10 @@ class ClosedOver:
         self._read()
         self.shared = self._objects | ({"nonlocal": self._values} if self._values else {}) or None
 
+    def has_found(self, callback: object) -> bool:
+        """Whether the search has come to a function."""
+        return id(callback) in self._seen
+
     def _search(self, value: Any) -> None:
         if id(value) in self._seen or kind_of(value) == "atom":
             return

@@ -11,10 +11,11 @@ from uuid import UUID
 from langchain_core.callbacks import AsyncCallbackManager, BaseCallbackHandler, UsageMetadataCallbackHandler
 from langchain_core.messages import BaseMessage
 from langchain_core.outputs import ChatGeneration, ChatGenerationChunk, LLMResult
-from langchain_core.tracers import LangChainTracer
+from langchain_core.tracers import LangChainTracer, LogStreamCallbackHandler
 from langchain_core.tracers.context import register_configure_hook
 
-from osprotocol.agents._hosted import running_step
+from osprotocol.agents._hosted import running_step, setting
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import InvalidValueError
 
@@ -54,11 +55,8 @@ class Events(BaseCallbackHandler):
         """Store the events of the calls that begin in the block. `expose` is that of `exposing`."""
         if any(map(_is_stream, self._manager.handlers)):
             expose()
-        token = _recorder.set(self if self.has_listeners else None)
-        try:
+        with setting(_recorder, self if self.has_listeners else None):
             yield
-        finally:
-            _recorder.reset(token)
 
     def on_chat_model_start(self, serialized: Any, messages: Any, *, run_id: UUID, **kwargs: Any) -> None:
         name = kwargs.get("name") or (serialized or {}).get("name")
@@ -160,6 +158,9 @@ def _is_listener(handler: BaseCallbackHandler) -> bool:
 
 def _is_stream(handler: BaseCallbackHandler) -> bool:
     return hasattr(handler, "tap_output_aiter") and not isinstance(handler, LangChainTracer)
+
+
+require_internal(hasattr(LogStreamCallbackHandler, "tap_output_aiter"), "langchain-core", "tap_output_aiter")
 
 
 def dump_result(result: LLMResult) -> dict[str, Any]:

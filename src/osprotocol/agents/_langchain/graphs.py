@@ -22,6 +22,7 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, wait_for_exposed, warn
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.model import content_of
 from osprotocol.agents._langgraph.answers import matching_nodes
 from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
@@ -39,13 +40,11 @@ FROM_GRAPH = "osprotocol_from_graph"
 @cache
 def install() -> None:
     """Wrap the methods, once."""
-    Pregel.ainvoke = _invoking(Pregel.ainvoke)
-    Pregel.astream = _streaming(Pregel.astream)
-    Pregel.aget_state = _reading(Pregel.aget_state)
-    Pregel.aget_state_history = _listing(Pregel.aget_state_history)
-    Pregel.abulk_update_state = _updating(Pregel.abulk_update_state)
-    for name in ("get_state", "get_state_history", "update_state"):
-        setattr(Pregel, name, _blocking(getattr(Pregel, name)))
+    wrappers = {"ainvoke": _invoking, "astream": _streaming, "abulk_update_state": _updating, "update_state": _blocking}
+    wrappers |= {"aget_state": _reading, "aget_state_history": _listing}
+    for name, wrap in (wrappers | {"get_state": _blocking, "get_state_history": _blocking}).items():
+        require_internal(hasattr(Pregel, name), "langgraph", f"Pregel.{name}")
+        setattr(Pregel, name, wrap(getattr(Pregel, name)))
 
 
 class _Call:

@@ -19,7 +19,15 @@ from langchain_core.prompt_values import PromptValue
 from langchain_core.runnables import Runnable, RunnableSerializable, ensure_config
 from langchain_core.tracers.context import register_configure_hook
 
-from osprotocol.agents._hosted import StepSettings, as_step, exposing, is_old_journal, running_step, workflow_context
+from osprotocol.agents._hosted import (
+    StepSettings,
+    as_step,
+    exposing,
+    is_old_journal,
+    running_step,
+    setting,
+    workflow_context,
+)
 from osprotocol.agents._langchain.events import Events, dump_result, load_result
 from osprotocol.agents._langchain.warnings import STORED
 from osprotocol.agents._langgraph.usage import metering
@@ -96,11 +104,8 @@ class _InSteps:
         return super().stream(*args, **kwargs)  # type: ignore[misc]
 
     async def agenerate_prompt(self, *args: Any, **kwargs: Any) -> LLMResult:
-        token = _is_prompted.set(True)
-        try:
+        with setting(_is_prompted, True):
             return await super().agenerate_prompt(*args, **kwargs)  # type: ignore[misc]
-        finally:
-            _is_prompted.reset(token)
 
     async def agenerate(
         self, messages: list[list[BaseMessage]], stop: Any = None, callbacks: Any = None, **kwargs: Any
@@ -225,12 +230,8 @@ def _observed(model: Any) -> Iterator[None]:
     if step is None:
         yield
         return
-    token = _sender.set(_Sender(step) if model.__dict__[_OPTIONS][0] else None)
-    try:
-        with metering(step):
-            yield
-    finally:
-        _sender.reset(token)
+    with setting(_sender, _Sender(step) if model.__dict__[_OPTIONS][0] else None), metering(step):
+        yield
 
 
 class _Sender(BaseCallbackHandler):

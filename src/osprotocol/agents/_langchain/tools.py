@@ -18,7 +18,6 @@ from langchain_core.tools import ToolException
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
-from langgraph.runtime import Runtime
 from langgraph.types import Command, interrupt
 from pydantic import ValidationError
 
@@ -27,7 +26,8 @@ from osprotocol.agents._hosted import StepSettings, as_step, exposing
 from osprotocol.agents._langchain.events import Events, add_event
 from osprotocol.agents._langchain.graphs import FROM_GRAPH
 from osprotocol.agents._langchain.model import step_name_of
-from osprotocol.agents._langgraph.answers import SEND, current_answers
+from osprotocol.agents._langgraph.answers import current_answers
+from osprotocol.agents._langgraph.config import RUNTIME, SEND, options_of, own_options, own_writes
 from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import Visit
 from osprotocol.agents._langgraph.state import digest_of
@@ -64,9 +64,7 @@ class ToolStep(WithEffects):
         self._handled: tuple[Exception, dict[str, Any]] | None = None
         self._interrupt: GraphInterrupt | None = None
         self._is_replayed = True
-        if SEND not in request.runtime.config["configurable"]:
-            advice = "upgrade osprotocol, or install an earlier langgraph"
-            raise WorkflowDefinitionError("Durable", f"cannot see what tools write in this LangGraph; {advice}")
+        self._options = options_of(request.runtime.config)
 
     async def run(self, content: Any) -> Result:
         """The result of the tool. `content` tells the call from an equal one of another agent."""
@@ -101,7 +99,7 @@ class ToolStep(WithEffects):
             return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])  # a person said what it gave
         visit.load(found)
         if found.get("sent"):  # as earlier releases stored them
-            runtime.config["configurable"][SEND](found["sent"])
+            self._options[SEND](found["sent"])
         if "parent" in found:
             raise ParentCommand(found["parent"])
         if "interrupt" in found:
@@ -160,8 +158,7 @@ class ToolStep(WithEffects):
         before = runtime.config["configurable"]
 
         def send(writes: list[tuple[str, Any]]) -> None:
-            # LangGraph's own channels, such as the answers to interrupts, belong to one pass.
-            if own := [write for write in writes if not write[0].startswith("__")]:
+            if own := own_writes(writes):
                 self._sent.append({"kind": "state", "data": _VALUES.dump(own)})
             before[SEND](writes)
 
@@ -175,7 +172,7 @@ class ToolStep(WithEffects):
                 add_event(self._events.stored, "delta", delta, run=None)
             runtime.emit_output_delta(delta)
 
-        runtimes = {key: one.override(stream_writer=write) for key, one in before.items() if isinstance(one, Runtime)}
+        runtimes = {RUNTIME: before[RUNTIME].override(stream_writer=write)}
         saver = before.get(CONFIG_KEY_CHECKPOINTER)
         saver = saver.saver if isinstance(saver, Thread) else None if isinstance(saver, Scratch) else saver
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
@@ -215,7 +212,7 @@ class ToolStep(WithEffects):
         for effect in self._sent:
             data = _VALUES.load(effect["data"])
             if effect["kind"] == "state":
-                runtime.config["configurable"][SEND](data)
+                self._options[SEND](data)
             elif effect["kind"] == "messages":
                 _change(runtime.state["messages"], **data)
             else:
@@ -228,11 +225,10 @@ class ToolStep(WithEffects):
 def _live_objects(runtime: Any) -> dict[str, Any]:
     """What a tool can change in place so that the graph sees it."""
     state = runtime.state if isinstance(runtime.state, dict) else {}
-    options = runtime.config["configurable"]
     found = {
         "context": runtime.context,
         **{f"state.{name}": one for name, one in state.items() if name != "messages"},
-        **{f"configurable.{name}": one for name, one in options.items() if not name.startswith(("__", "checkpoint_"))},
+        **{f"configurable.{name}": one for name, one in own_options(runtime.config).items()},
     }
     return {name: one for name, one in found.items() if not isinstance(one, str | int | float | None)}
 

@@ -7,46 +7,39 @@ since LangGraph passes it nowhere, and returns the index of the answer that peop
 from __future__ import annotations
 
 import copy
+import inspect
 import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
-from functools import cache, wraps
 from typing import Any
 
 from langchain_core.runnables import Runnable, RunnableConfig
-from langchain_core.runnables.config import var_child_runnable_config
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel
+from langgraph.types import interrupt
 
 from osprotocol._runtime.core.running_steps import executing_attempt
-from osprotocol.agents._hosted import is_hosted, takes_new_path, warn
+from osprotocol.agents._hosted import is_hosted, setting, takes_new_path, warn
+from osprotocol.agents._internals import require_internal
+from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, TASK, intercepting, options_of, using
 from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import caller, with_all_tools
 from osprotocol.agents._langgraph.savers import NodeSaver
 from osprotocol.agents._langgraph.state import digest_of
-from osprotocol.agents._langgraph.threads import RESUME, Thread
+from osprotocol.agents._langgraph.threads import RESUME, Questions, Thread
 from osprotocol.errors import WorkflowDefinitionError
 
-SEND, _SCRATCHPAD, _TASK = "__pregel_send", "__pregel_scratchpad", "__pregel_task_id"
-"""Where a config has the function that writes to the state, the answers and the task. LangGraph has no public names."""
 _ROUNDS = 3
 """How many answers in a row may be given in vain."""
 _ADVICE = "compute what it asks about, such as a draft, an id or the time, in an earlier node or a task"
 
-
-@contextmanager
-def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableConfig]:
-    """Another config for the code in the block."""
-    own: RunnableConfig = {**config, "configurable": {**config["configurable"], **changes}}
-    token = var_child_runnable_config.set(own)
-    try:
-        yield own
-    finally:
-        var_child_runnable_config.reset(token)
+_code = inspect.unwrap(interrupt).__code__
+require_internal("interrupt_counter" in _code.co_names, "langgraph", "the counter in interrupt()")
+require_internal("value" in _code.co_varnames, "langgraph", "the parameter value of interrupt()")
 
 
 class Answers:
@@ -62,35 +55,31 @@ class Answers:
     def __init__(
         self, config: RunnableConfig, caller_by_index: dict[int, str] | None = None, *, discards: bool = False
     ) -> None:
-        self._config, self._options, self._discards = config, config["configurable"], discards
+        self._config, self._options, self._discards = config, options_of(config), discards
         self._name = config["metadata"]["langgraph_node"]
-        self._scratchpad, saver = self._options[_SCRATCHPAD], self._options.get(CONFIG_KEY_CHECKPOINTER)
-        is_ours = isinstance(saver, Scratch | Thread | NodeSaver)
-        self._questions = saver.questions.get(self._options[_TASK], {}) if is_ours else {}
+        self._scratchpad, saver = self._options[SCRATCHPAD], self._options.get(CONFIG_KEY_CHECKPOINTER)
+        by_task = saver.questions if isinstance(saver, Scratch | Thread | NodeSaver) else Questions()
+        self._questions = by_task.get(self._options[TASK], {})
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
         self._used: set[int] = set()
         self._lock = threading.Lock()
         self.is_checked = self._is_matching = False
 
     @contextmanager
-    def matching(self, *, in_graphs: bool = True) -> Iterator[RunnableConfig]:
-        """The config for the task's code. `in_graphs`: also match the answers of the graphs that it calls."""
+    def matching(self) -> Iterator[RunnableConfig]:
+        """The config for the task's code. The graphs that it calls get matching answers too."""
         place = [self._name, self._config["metadata"]["langgraph_step"], len(self._scratchpad.resume)]
         if not self._questions or (is_hosted() and not takes_new_path(place)):
             yield self._config
             return
-        _intercept_calls()
         self._is_matching = True
-        scratchpad = replace(self._scratchpad, interrupt_counter=self._index)
-        token = current_answers.set(self if in_graphs else None)
+        changes = {SCRATCHPAD: replace(self._scratchpad, interrupt_counter=self._index), SEND: self._send}
         try:
-            with using(self._config, {_SCRATCHPAD: scratchpad, SEND: self._send}) as config:
+            with setting(current_answers, self), intercepting(_call_graph), using(self._config, changes) as config:
                 yield config
         except GraphInterrupt:
             self.check()
             raise
-        finally:
-            current_answers.reset(token)
 
     def unused(self) -> list[Any]:
         """The newest answer, in a list, unless the task has used it."""
@@ -160,7 +149,7 @@ class _Matching(Runnable[Any, Any]):
     async def ainvoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
         discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), Thread)
         with Answers(config, discards=discards).matching() as own:
-            return await with_all_tools(self._node.ainvoke(input, own, **kwargs), own["configurable"][_TASK])
+            return await with_all_tools(self._node.ainvoke(input, own, **kwargs), own["configurable"][TASK])
 
 
 def matching_nodes(graph: Pregel) -> dict[str, Any]:
@@ -171,18 +160,8 @@ def matching_nodes(graph: Pregel) -> dict[str, Any]:
     }
 
 
-@cache
-def _intercept_calls() -> None:
-    """Let a graph that a resumed task calls run as such a copy. LangGraph has no hook for that."""
-
-    def wrapped(method: Callable[..., Any]) -> Callable[..., Any]:
-        @wraps(method)
-        def stream(self: Pregel, *args: Any, **options: Any) -> Any:
-            if current_answers.get() is not None:
-                self = copy.copy(self)
-                self.nodes = matching_nodes(self)
-            return method(self, *args, **options)
-
-        return stream
-
-    Pregel.astream, Pregel.stream = wrapped(Pregel.astream), wrapped(Pregel.stream)
+def _call_graph(_: str, method: Callable[..., Any], graph: Pregel, /, *args: Any, **options: Any) -> Any:
+    """Let a graph that a resumed task calls run as such a copy."""
+    graph = copy.copy(graph)
+    graph.nodes = matching_nodes(graph)
+    return method(graph, *args, **options)

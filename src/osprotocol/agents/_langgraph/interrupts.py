@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import timedelta
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 from langgraph.types import Interrupt
 from pydantic import JsonValue, TypeAdapter, WithJsonSchema
@@ -21,14 +21,16 @@ from osprotocol.context import Context, current_context
 from osprotocol.protocol.approval import ApprovalConfig
 
 
-class _AsItIs:
-    """Serializes nothing: without a checkpointer, a state may have any object."""
+class _Copies(NamedTuple):
+    """Copies data and serializes nothing: without a checkpointer, a state may have any object."""
+
+    copy: Callable[[Any], Any]
 
     def dumps_typed(self, value: Any) -> tuple[str, Any]:
-        return "object", _copied(value)
+        return "object", self.copy(value)
 
     def loads_typed(self, data: tuple[str, Any]) -> Any:
-        return _copied(data[1])
+        return self.copy(data[1])
 
 
 def _copied(value: Any, depth: int = 3) -> Any:
@@ -41,8 +43,8 @@ def _copied(value: Any, depth: int = 3) -> Any:
 class Scratch(OwnSaver):
     """Keeps the place at which one call of a graph stopped. That call has no thread id."""
 
-    def __init__(self) -> None:
-        super().__init__(serde=_AsItIs())
+    def __init__(self, copy: Callable[[Any], Any] = _copied) -> None:
+        super().__init__(serde=_Copies(copy))
         self.questions = Questions()
         self._interrupts: dict[str, list[Interrupt]] = {}
 

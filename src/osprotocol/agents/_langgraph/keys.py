@@ -20,7 +20,7 @@ from langgraph.errors import GraphInterrupt
 from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
-from osprotocol.agents._hosted import record_of, running_step, takes_new_path, warn
+from osprotocol.agents._hosted import record_of, running_step, setting, takes_new_path, warn
 from osprotocol.agents._langgraph.skips import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
 
@@ -138,12 +138,8 @@ class Calls(BaseCallbackHandler):
             return f"{visit.key}:{name}" if name and not visit.is_old else str(visit.key)
 
         step.find_key = find_key
-        tokens = _calls.set(self), _call.set(None)
-        try:
+        with setting(_calls, self), setting(_call, None):
             yield
-        finally:
-            _calls.reset(tokens[0])
-            _call.reset(tokens[1])
 
     def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _Call:
         """Name the next call. One that repeats a failed call has its name."""

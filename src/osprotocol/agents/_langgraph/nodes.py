@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import aclosing
-from contextvars import ContextVar
-from functools import cache, partial, wraps
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial, wraps
 from itertools import count
 from typing import Any, TypeAlias
 
@@ -15,20 +13,30 @@ from langchain_core.runnables import Runnable, RunnableConfig
 from langgraph.cache.base import BaseCache
 from langgraph.config import get_config
 from langgraph.constants import END, START
+from langgraph.func import entrypoint
 from langgraph.pregel import Pregel
 
-from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, warn
-from osprotocol.agents._langgraph.answers import Answers, using
+from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, setting, warn
+from osprotocol.agents._internals import require_internal
+from osprotocol.agents._langgraph.answers import Answers
+from osprotocol.agents._langgraph.config import CALL, intercepting, options_of, using
 from osprotocol.agents._langgraph.retries import without_delays
 from osprotocol.agents._langgraph.savers import is_on
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
-from osprotocol.agents._langgraph.steps import CALL, GraphRun, NodeStep, above, as_async, place_of
+from osprotocol.agents._langgraph.steps import GraphRun, NodeStep, above, as_async, place_of
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import WorkflowDefinitionError
 
 Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"
 Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
+
+
+def _is_entrypoint(graph: Graph) -> bool:
+    return (graph.input_channels, graph.output_channels) == (START, END)
+
+
+require_internal(_is_entrypoint(entrypoint()(lambda _: None)), "langgraph", "the channels of an entrypoint")
 
 
 class _Async(Runnable[Any, Any]):
@@ -76,7 +84,7 @@ class Rewriter:
         if isinstance(node.bound, Pregel):
             inner = self.graph(node.bound, f"{whole}.", keys)
             invoke, changes["subgraphs"] = partial(_nested, inner), [inner]
-        elif graph.input_channels == START and graph.output_channels == END:
+        elif _is_entrypoint(graph):
             self.has_entrypoint = True
             invoke = partial(self._entrypoint, node.bound, prefix)
         else:
@@ -89,19 +97,18 @@ class Rewriter:
 
     def _edge(self, writer: Any, source: str, numbers: Iterator[int], keys: frozenset[str]) -> Any:
         """A writer of a node. That of a conditional edge calls a method of a tuple that has the user's function."""
-        route = getattr(writer, "afunc", None)
-        branch = getattr(route, "__self__", None)
-        if route is None or branch is writer:
+        route: Any = getattr(writer, "afunc", None)
+        branch: Any = getattr(route, "__self__", None)
+        if route is not None and branch is writer:
             return writer
-        if not isinstance(branch, tuple) or not isinstance(path := getattr(branch, "path", None), Runnable):
-            problem = "has an edge of an unknown kind; upgrade osprotocol, or install an earlier langgraph"
-            raise WorkflowDefinitionError(source, problem)
+        path: Any = getattr(branch, "path", None)
+        require_internal(isinstance(branch, tuple) and isinstance(path, Runnable), "langgraph", "the path of an edge")
         number = next(numbers)  # not the name of its function, which a deploy may change
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.names.add(name)
         in_step = _Async(partial(self._step, name, path.ainvoke, keys, None))
         made = copy.copy(writer)
-        made.afunc = getattr(branch._replace(path=in_step), route.__name__)  # type: ignore[attr-defined]
+        made.afunc = getattr(branch._replace(path=in_step), route.__name__)
         return made
 
     async def _step(
@@ -111,10 +118,7 @@ class Rewriter:
 
     async def _entrypoint(self, bound: Runnable[Any, Any], prefix: str, given: Any, config: RunnableConfig) -> Any:
         """Its own code is replayed, as LangGraph does it after an interrupt."""
-        if CALL not in config["configurable"]:
-            advice = "upgrade osprotocol, or install an earlier langgraph"
-            raise WorkflowDefinitionError("run_graph", f"cannot see the tasks of this LangGraph; {advice}")
-        schedule = config["configurable"][CALL]
+        schedule = options_of(config)[CALL]
 
         def call(function: Any, arguments: Any, *, retry_policy: Any = None, **options: Any) -> Any:
             name = prefix + getattr(function, "__name__", type(function).__name__)
@@ -128,61 +132,31 @@ class Rewriter:
 
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 
-        _intercept_calls()
-        loop = asyncio.get_running_loop()
-        tokens = above.set(place_of(config)), _entered.set((loop, lambda graph: self.graph(graph, prefix)))
-        try:
-            with using(config, {CALL: call}) as calling, Answers(calling).matching(in_graphs=False) as own:
-                return await bound.ainvoke(given, own)
-        finally:
-            above.reset(tokens[0])
-            _entered.reset(tokens[1])
+        with (
+            setting(above, place_of(config)),
+            using(config, {CALL: call}) as calling,
+            Answers(calling).matching() as own,
+            intercepting(partial(self._call_graph, asyncio.get_running_loop(), prefix)),
+        ):
+            return await bound.ainvoke(given, own)
 
-
-_entered: ContextVar[tuple[asyncio.AbstractEventLoop, Callable[[Graph], Graph]] | None] = ContextVar(
-    "osprotocol_langgraph_entrypoint", default=None
-)
-"""In the own code of an entrypoint: its loop, and what copies a graph that it calls."""
-
-
-@cache
-def _intercept_calls() -> None:
-    """Let a graph that the own code of an entrypoint calls run as its copy. LangGraph has no hook for that."""
-    astream, invoke, stream = Pregel.astream, Pregel.invoke, Pregel.stream
-
-    def copy_of(graph: Graph) -> Graph | None:
-        entered = _entered.get()
-        is_copy = any(isinstance(node.bound, _Async) for node in graph.nodes.values())
-        return None if entered is None or is_copy or not is_hosted() else entered[1](graph)
-
-    @wraps(astream)
-    async def durable_astream(self: Graph, *args: Any, **options: Any) -> AsyncIterator[Any]:
-        async with aclosing(astream(copy_of(self) or self, *args, **options)) as chunks:
-            async for chunk in chunks:
-                yield chunk
-
-    @wraps(invoke)
-    def durable_invoke(self: Graph, *args: Any, **options: Any) -> Any:
-        entered = _entered.get()
-        if entered is None or is_on(entered[0]) or (copied := copy_of(self)) is None:
-            return invoke(self, *args, **options)
-        return asyncio.run_coroutine_threadsafe(copied.ainvoke(*args, **options), entered[0]).result()
-
-    @wraps(stream)
-    def warning_stream(self: Graph, *args: Any, **options: Any) -> Any:
-        if _entered.get() is not None:
+    def _call_graph(
+        self, loop: Any, prefix: str, name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any
+    ) -> Any:
+        """Let a graph that the own code of an entrypoint calls run as its copy."""
+        if is_hosted() and not any(isinstance(node.bound, _Async) for node in graph.nodes.values()):
+            if name == "astream":
+                return method(self.graph(graph, prefix), *args, **options)
+            if name == "invoke" and not is_on(loop):
+                called = self.graph(graph, prefix).ainvoke(*args, **options)
+                return asyncio.run_coroutine_threadsafe(called, loop).result()
             warn("an entrypoint calls a graph in a way that is not durable; use ainvoke or astream, or a task")
-        return stream(self, *args, **options)
-
-    Pregel.astream, Pregel.invoke, Pregel.stream = durable_astream, durable_invoke, warning_stream
+        return method(graph, *args, **options)
 
 
 async def _nested(graph: Graph, state: Any, config: RunnableConfig) -> Any:
-    token = above.set(place := place_of(config))
-    try:
+    with setting(above, place := place_of(config)):
         return await graph.ainvoke(with_input_ids(state, message_keys(graph), place), config)
-    finally:
-        above.reset(token)
 
 
 class _StepCache(BaseCache[Any]):

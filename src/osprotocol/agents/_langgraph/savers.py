@@ -1,4 +1,4 @@
-"""The checkpointers of `run_graph`: for a graph that has none, and for the graphs that the function of a node calls."""
+"""The checkpointer for the graphs that the function of a node calls."""
 
 from __future__ import annotations
 
@@ -14,24 +14,6 @@ from osprotocol.agents._langgraph.threads import Questions, Thread, interrupts_i
 from osprotocol.errors import WorkflowDefinitionError
 
 _PLACE = ("checkpoint_ns", "checkpoint_id")
-
-
-class _Copies:
-    """Copies data and serializes nothing: without a checkpointer, a state may have any object."""
-
-    def dumps_typed(self, value: Any) -> tuple[str, Any]:
-        return "object", Copier().copy(value)
-
-    def loads_typed(self, data: tuple[str, Any]) -> Any:
-        return Copier().copy(data[1])
-
-
-class Memory(Scratch):
-    """Lets one call of a graph continue after its interrupts."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.serde = _Copies()
 
 
 class NodeSaver(BaseCheckpointSaver[Any]):

@@ -10,12 +10,14 @@ from functools import partial
 from typing import Any
 
 from langchain_core.messages import BaseMessage, convert_to_messages
+from langgraph.graph import MessagesState, StateGraph
 from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._ids import random_uuid
 from osprotocol._runtime.marks import subject_of
 from osprotocol._values.inspection.kinds import LIVE, fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
+from osprotocol.agents._internals import require_internal
 
 _FROM_STATE = "$state"
 _DEPTH = 6
@@ -39,6 +41,9 @@ def message_keys(graph: Any) -> frozenset[str]:
         if any("messages" in name for name in uses):
             found.add(key)
     return frozenset(found)
+
+
+require_internal(message_keys(StateGraph(MessagesState)), "langgraph", "the reducer of a channel")
 
 
 def with_input_ids(given: Any, keys: frozenset[str], place: str) -> Any:

@@ -17,12 +17,12 @@ from typing import Any
 from langchain_core.runnables import RunnableConfig
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
-from langgraph.runtime import Runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, warn
-from osprotocol.agents._langgraph.answers import SEND, Answers, using
+from osprotocol.agents._langgraph.answers import Answers
+from osprotocol.agents._langgraph.config import CALL, RUNTIME, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, with_all_tools
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
@@ -33,8 +33,6 @@ from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 
-CALL = "__pregel_call"
-"""Where a config has the function that schedules a task. LangGraph has no public name for it."""
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
 _VALUES = GraphValues()
 
@@ -79,6 +77,7 @@ class GraphRun:
 
 def place_of(config: RunnableConfig) -> str:
     """Where a task stands in the run of its graph. That is the same on replay, whatever the timing; its id is not."""
+    options_of(config)
     metadata = config["metadata"]
     path = " ".join(str(one) for one in _flat(metadata["langgraph_path"]) if type(one) is int)
     return f"{above.get()}/{metadata['langgraph_step']} {metadata['langgraph_node']} {path}".rstrip()
@@ -120,7 +119,7 @@ class NodeStep:
         self._state, self._config, self._keys = state, config, keys
         self._options = config["configurable"]
         self._place = place_of(config)
-        self._runtime = next(one for one in self._options.values() if isinstance(one, Runtime))
+        self._runtime = self._options[RUNTIME]
         self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
         self._visit = run.visits.setdefault(f"{self._options['checkpoint_ns']} {name}", Visit())
         self._calls = Calls(self._progress.calls)
@@ -135,7 +134,7 @@ class NodeStep:
         if policies and number > 1:
             await wait_for_try(policies, self._run.errors.pop(self._place, None), number, self._place)
         parts = parts_of_state(self._state) if policies is not None else {}
-        own = {key: one for key, one in self._options.items() if not key.startswith(("__", "checkpoint_"))}
+        own = own_options(self._config)
         shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
         self._visit.prepare(self._name, self._place, has_tools=True)
         try:
@@ -184,7 +183,6 @@ class NodeStep:
     async def _execute(self) -> dict[str, Any]:
         self._is_replayed, is_finished = False, False
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
-        changes = {key: one for key, one in changes.items() if key in self._options}
         try:
             with (
                 metering(current_step()),
@@ -223,8 +221,7 @@ class NodeStep:
             self._effects["progress"].append(_VALUES.dump([left.name, *parts]))
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
-        # LangGraph's own channels, such as the answers to interrupts, belong to one pass.
-        if own := [write for write in writes if not write[0].startswith("__")]:
+        if own := own_writes(writes):
             self._effects["sent"].append(_VALUES.dump(own))
         self._options[SEND](writes)
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -13,7 +13,7 @@ from langgraph.store.base import BaseStore, PutOp
 from langgraph.store.memory import InMemoryStore
 
 from osprotocol._ids import random_uuid
-from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered
+from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered, setting
 from osprotocol.agents._langgraph.threads import token_of
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 
@@ -108,14 +108,9 @@ class StepStore(BaseStore):
         return is_new
 
 
-@contextmanager
-def noting_writes(writes: list[Any]) -> Iterator[None]:
+def noting_writes(writes: list[Any]) -> AbstractContextManager[None]:
     """Collect what the block writes to an in-memory store, as JSON for `StepStore.restore`."""
-    token = _writes.set(writes)
-    try:
-        yield
-    finally:
-        _writes.reset(token)
+    return setting(_writes, writes)
 
 
 def _is_write(ops: list[Any]) -> bool:

@@ -11,18 +11,21 @@ from dataclasses import dataclass, field
 from typing import Any
 from weakref import WeakKeyDictionary, finalize
 
-from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple, get_checkpoint_metadata
+from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver, CheckpointTuple, get_checkpoint_metadata
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.types import Command, Interrupt
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.checkpoints import CheckpointLog
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.context import Context, current_context
 
 RESUME = "__resume__"
 """The channel that has the answers of a task."""
+for _channel in (RESUME, "__interrupt__", "__error__"):
+    require_internal(_channel in WRITES_IDX_MAP, "langgraph-checkpoint", f"the channel {_channel}")
 _token_by_id: dict[int, str] = {}
 
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any
 from uuid import UUID
@@ -13,6 +12,7 @@ from langchain_core.messages import BaseMessage
 from langchain_core.outputs import ChatGeneration, LLMResult
 from langchain_core.tracers.context import register_configure_hook
 
+from osprotocol.agents._hosted import setting
 from osprotocol.agents._prices import spend
 from osprotocol.context import CurrentStep
 
@@ -67,11 +67,6 @@ _meter: ContextVar[_Meter | None] = ContextVar("osprotocol_langchain_meter", def
 register_configure_hook(_meter, inheritable=False)
 
 
-@contextmanager
-def metering(step: CurrentStep) -> Iterator[None]:
+def metering(step: CurrentStep) -> AbstractContextManager[None]:
     """Add the cost of each call of a chat model that begins in the block to a step. It counts once if blocks nest."""
-    token = _meter.set(_Meter(step))
-    try:
-        yield
-    finally:
-        _meter.reset(token)
+    return setting(_meter, _Meter(step))

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import fields
 from typing import Any
 
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.scope import Scope, current_scope
 
 Substitute = Callable[[Scope, Any, Any], Any]
@@ -58,9 +59,8 @@ def substitute(cls: Any, **substitutes: Substitute) -> None:
     Raises:
         ImportError: the SDK no longer has such a field.
     """
-    if missing := sorted(substitutes.keys() - {field.name for field in fields(cls)}):
-        problem = f"this release of openai-agents has no {cls.__name__}.{missing[0]}, which osprotocol needs"
-        raise ImportError(f"{problem}; upgrade osprotocol, or install an earlier openai-agents")
+    for name in substitutes:
+        require_internal(name in {field.name for field in fields(cls)}, "openai-agents", f"{cls.__name__}.{name}")
     if cls not in _substitutes_by_class:
         _intercept(cls, _substitutes_by_class.setdefault(cls, {}))
     _substitutes_by_class[cls] |= substitutes

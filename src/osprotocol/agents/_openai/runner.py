@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from agents import Agent, Runner, RunResult, RunResultStreaming, RunState
 
-from osprotocol.agents._hosted import about, is_old_journal, warn
+from osprotocol.agents._hosted import about, is_old_journal, setting, warn
 from osprotocol.agents._openai.scope import Scope, current_scope, scope
 from osprotocol.agents._openai.sessions import SessionInSteps, problem_of
 from osprotocol.agents._openai.warnings import NOT_DURABLE
@@ -32,11 +32,8 @@ def install() -> None:
             with about([starting_agent.name, None if isinstance(input, RunState) else input]):
                 return await current_context().host(run_in(inner, starting_agent, input, options), key=_NESTED)
         warn(NOT_DURABLE)
-        token = scope.set(None)
-        try:
+        with setting(scope, None):
             return await run(cls, starting_agent, input, **options)
-        finally:
-            scope.reset(token)
 
     async def run_in(inner: Scope, agent: Agent[Any], input: Any, options: dict[str, Any]) -> RunResult:
         scope.set(inner)
@@ -51,11 +48,8 @@ def install() -> None:
             current.result = run_streamed(cls, starting_agent, *args, **options)
             return current.result
         warn(NOT_DURABLE)
-        token = scope.set(None)
-        try:
+        with setting(scope, None):
             return run_streamed(cls, starting_agent, *args, **options)
-        finally:
-            scope.reset(token)
 
     Runner.run = classmethod(cast("Any", durable_run))
     Runner.run_streamed = classmethod(cast("Any", durable_run_streamed))

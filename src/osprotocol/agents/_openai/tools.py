@@ -30,6 +30,7 @@ from agents import (
     ToolOriginType,
     Usage,
     default_tool_error_function,
+    handoff,
 )
 from agents.sandbox import SandboxAgent
 from agents.tool import (
@@ -46,6 +47,7 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.models import dump_usage, load_usage
 from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
@@ -61,6 +63,9 @@ _Outcome = tuple[Any, dict[str, Any]]
 
 def install() -> None:
     """Make calls of tools steps in `run_agent`."""
+    given = _closure_of(handoff(Agent("probe"), on_handoff=lambda _: None).on_invoke_handoff)
+    require_internal(given.keys() >= {"agent", "on_handoff"}, "openai-agents", "the variables of handoff()")
+    require_internal(hasattr(ItemHelpers, "tool_call_output_item"), "openai-agents", "tool_call_output_item")
     substitute(Agent, tools=_checked)
     substitute(FunctionTool, on_invoke_tool=_FunctionInSteps.of, timeout_seconds=_timeout)
     substitute(CustomTool, on_invoke_tool=_CustomInSteps.of)
@@ -298,14 +303,16 @@ async def _past_the_schema(tool: FunctionTool, context: ToolContext[Any], output
     return output
 
 
+def _closure_of(invoke: Any) -> dict[str, Any]:
+    functions = filter(inspect.isfunction, getattr(invoke, "args", (invoke,)))
+    return {name: one for function in functions for name, one in inspect.getclosurevars(function).nonlocals.items()}
+
+
 class _HandoffInSteps(Proxy):
     """The `on_handoff` of a handoff is a step. A replay needs the agent without it, which only the closure tells."""
 
     async def __call__(self, context: RunContextWrapper[Any], text: str) -> Any:
-        functions = (one for one in getattr(self._target, "args", (self._target,)) if inspect.isfunction(one))
-        given = {
-            name: one for function in functions for name, one in inspect.getclosurevars(function).nonlocals.items()
-        }
+        given = _closure_of(self._target)
         if given.get("on_handoff") is None or not isinstance(given.get("agent"), Agent) or is_old_journal():
             return await self._target(context, text)
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import sys
+
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol.agents._hosted import warn
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.scope import scope
 
 NOT_DURABLE = (
@@ -11,6 +14,8 @@ NOT_DURABLE = (
     "use osprotocol.agents.openai.run_agent, or call them in a step"
 )
 _RUNNER_MODULES = ("agents.run", "agents.run_internal.run_loop", "agents.run_internal.tool_execution")
+for _module in _RUNNER_MODULES:
+    require_internal(_module in sys.modules, "openai-agents", f"the module {_module}")
 
 
 def _notice(module: str) -> None:

@@ -29,6 +29,7 @@ from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._hosted import StepSettings, as_step, name_without_suffix, settings_of, warn
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._pydantic_ai.context import ContextChanges
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai.values import AsJson
@@ -79,10 +80,13 @@ class Steps(CallableOperationBackend[StepSettings]):
             for part in cache_key
             if isinstance(part, RunContext | WorkspaceCall)
         ]
+        if isinstance(operation_id, ModelRequestId | ToolsetCallToolId):
+            require_internal(ctx is not None, "pydantic-ai-slim", "the RunContext in the key of an operation")
         if hasattr(operation_id, "model_id"):  # a deploy may change the model
             plain = name.removesuffix(f".{operation_id.model_id}")
             name = name_without_suffix(plain, name[len(plain) :], call, _NOT_REQUESTS)
         if isinstance(operation_id, ModelRequestId):
+            require_internal(hasattr(operation_id, "model_id"), "pydantic-ai-slim", "ModelRequestId.model_id")
 
             async def ask() -> object:
                 answer: Any = await body()

@@ -14,6 +14,7 @@ from typing import Any, cast
 from pydantic_ai.messages import ModelResponse
 from pydantic_ai.usage import RequestUsage, RunUsage
 
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._prices import spend
 from osprotocol.context import CurrentStep, current_step
 
@@ -90,6 +91,13 @@ def _telling(base: Any) -> Any:
     return type(base.__name__, (base,), members)
 
 
+def _sees_additions() -> bool:
+    added: dict[str, Any] = {}
+    with suppress(TypeError, AttributeError), metered(usage := RunUsage(), added):
+        usage.incr(RunUsage(requests=1))
+    return added.get("requests") == 1
+
+
 def spend_response(step: CurrentStep, response: ModelResponse) -> None:
     """Count an answer of a model for the budget of the run."""
     usage, usd = response.usage, response.usage.cost
@@ -116,3 +124,6 @@ def _spend_rest(rest: RunUsage) -> None:
         usd = None if rest.cost is None else max(float(rest.cost), 0)
         tokens = max(rest.input_tokens, 0), max(rest.output_tokens, 0)
         spend(current_step(), "of a delegate", input_tokens=tokens[0], output_tokens=tokens[1], usd=usd)
+
+
+require_internal(_sees_additions(), "pydantic-ai-slim", "a RunUsage whose changes can be observed")
