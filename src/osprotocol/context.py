@@ -532,6 +532,9 @@ class CurrentStep(ABC):
         """The arguments of the call by the names of their parameters, including defaults."""
         raise NotImplementedError
 
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None:  # noqa: B027 - a user's stand-in needs none
+        """Note that the step's code begins or ends a wait for another run."""
+
     @property
     def _starters(self) -> tuple[str, ...]:
         """Who started the run."""

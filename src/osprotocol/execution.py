@@ -57,7 +57,7 @@ from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.request import Approval, Request
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
-from osprotocol.workflow import Workflow
+from osprotocol.workflow import OwnCode, Workflow, running
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
@@ -252,7 +252,14 @@ class Execution(Generic[R_co]):
             self._waiting = (*self._waiting, future)
             if self._engine.notices.on_wait is not None and not has_timeout:
                 self._engine.notices.on_wait(self, future)
-            await future
+            if (step := running.get()) is None or isinstance(step, OwnCode):
+                await future
+                continue
+            step._note_wait(self.id, True)
+            try:
+                await future
+            finally:
+                step._note_wait(self.id, False)
         await self._engine.settled(self._update.run_id)
 
     async def _check_committed(self) -> None:

@@ -18,8 +18,9 @@ from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.pipeline import Call, Pipeline
 from osprotocol._postgres.queries import Queries
+from osprotocol._postgres.watermark import Horizon
 from osprotocol._store.queries import ALL_ROWS
-from tests.engine.worker.test_fair_share import BATCHES, check_shares, children
+from tests.engine.worker.test_fair_share import BATCHES, check_shares, children, page
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import empty_databases
 from tests.postgres.stores import commit, noting, start, stores, writer_of
@@ -318,3 +319,16 @@ async def test_each_worker_takes_about_its_share(url, batch, monkeypatch):
 async def test_workers_without_notifications_share_children_too(url, monkeypatch):
     monkeypatch.setattr(listener, "_POLL_EVERY_S", 0.05)
     await check_shares(f"{url}&listen=off", children, monkeypatch)
+
+
+async def test_scans_that_overlap_give_no_worker_a_second_share(url, monkeypatch):
+    monkeypatch.setattr(listener, "_POLL_EVERY_S", 0.05)
+    monkeypatch.setattr(Horizon, "unchanged_until", lambda *_: 0)
+    async with connect(f"{url}&listen=off") as client, connect(url, worker=False) as other:
+        store, granted = client._engine.store, []
+        client._engine.worker.accepts = False
+        client._engine.worker.claimer.on_ready = lambda runs=1: granted.append(runs)
+        await other.start_many(page, range(200))
+        scans = store.external_commits
+        await until(lambda: store.external_commits > scans + 3 and sum(granted) >= 200)
+        assert sum(granted) < 400

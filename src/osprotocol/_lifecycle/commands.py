@@ -133,7 +133,7 @@ class Yield(NamedTuple):
 
     `seen` is the last event that the attempt has taken up; a wake after it stays. `release` gives the run back;
     `runnable` says that there is code to go on with as soon as nothing holds the run; `is_caught_up` that the
-    code has nevertheless seen every outcome in the journal.
+    code has nevertheless seen every outcome in the journal; `keeps_place` that it goes before newer runs.
     """
 
     epoch: int
@@ -142,6 +142,7 @@ class Yield(NamedTuple):
     release: bool = False
     runnable: bool = False
     is_caught_up: bool = False
+    keeps_place: bool = False
 
 
 class Activate(NamedTuple):

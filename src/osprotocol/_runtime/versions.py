@@ -15,6 +15,8 @@ from osprotocol._values.json import decode_or
 
 Load: TypeAlias = Callable[[int], RunState | None]
 _REQUIRED_PARTS = 3
+JAMMED = ""
+"""The key of a worker's stuck runs in its column ``accepts``. No workflow has this name, so releases ignore it."""
 
 
 class Definition(NamedTuple):
@@ -106,6 +108,13 @@ def known_in(accepts: str | None) -> dict[str, Definition]:
 def queues_in(queues: str | None, accepts: str | None) -> set[str]:
     """The queues of a worker, from its columns of these names."""
     return {*decode_or(queues or "[]", list, []), *(one.queue for one in known_in(accepts).values() if one.is_served)}
+
+
+@lru_cache(maxsize=256)
+def jammed_in(accepts: str | None) -> dict[str, str]:
+    """The runs that a worker reports as stuck, each with the reason, from its column ``accepts``."""
+    found = decode_or(accepts, dict, {}).get(JAMMED) if accepts is not None else None
+    return found if isinstance(found, dict) else {}
 
 
 def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:

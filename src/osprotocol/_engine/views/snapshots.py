@@ -12,6 +12,7 @@ from osprotocol._engine.views.workers import describe_unserved, has_worker, unse
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._runtime.versions import Peer, jammed_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._values.json import decode
@@ -153,6 +154,10 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
             f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
             f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'"
         )
+    if state.ready_at is not None or state.executing:
+        for peer in map(Peer._make, reader.rows_for_display("living_workers")):
+            if jam := jammed_in(peer.accepts).get(state.id):
+                return jam
     if state.ready_at is None:
         cycle = deadlocks.blocking_cycle(reader, state)
         return deadlocks.describe_cycle(cycle) if cycle else None

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from math import ceil, inf
 from typing import Any, NamedTuple
 
 from osprotocol import _limits
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.worker import deployed_limits
+from osprotocol._engine.worker.capacity import Capacity, Room
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.warm_runs import WarmRuns
@@ -17,6 +18,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import poison_request
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Peer, definitions_elsewhere, is_selected
@@ -46,6 +48,15 @@ class Ready(NamedTuple):
     has_suspects: bool
 
 
+def _workflow_of(transaction: Transaction, key: int) -> str:
+    try:
+        return transaction.state(key).workflow
+    except Exception as error:
+        if transaction.fails_whole_batch(error):
+            raise
+        return ""  # `claim` quarantines a damaged run
+
+
 class Claimer:
     """Claims runs for a worker: in the transaction that makes them ready, or by one search over all its workflows.
 
@@ -73,6 +84,10 @@ class Claimer:
         self._is_searching = False
         self._suspects = CrashSuspects(host.loop, self.on_ready)
         self._share = FairShare(host.loop, self._search_again)
+        self.capacity = Capacity(host, self._on_room, self._is_in_the_way)
+        self._room: tuple[Transaction | None, Room] = None, {}
+        self._without_room: Collection[str] = ()
+        self._portion = self._most_at_once
 
     # ------------------------------------------------------------ on the event loop
 
@@ -96,9 +111,20 @@ class Claimer:
         self.backlog = True
         self.claim_more()
 
+    def _on_room(self) -> None:
+        """Search again if a workflow fits that the last search has left out."""
+        room: Room = {}
+        if not (self.backlog or self._is_searching) and any(
+            self.capacity.fits(one, room) for one in self._without_room
+        ):
+            self._search_again()
+
+    def _is_in_the_way(self, attempt: Attempt) -> bool:
+        return self.free_slots <= 0 or (attempt.state.queue or attempt.state.workflow) in self._share.costs
+
     @property
     def _is_drained(self) -> bool:
-        return not self.backlog and not self._is_searching
+        return not (self.backlog or self._is_searching or self._without_room)
 
     def on_commit(self, group: CommitBatch) -> None:
         """Count the runs that this process made ready, including those that it claimed in the same commit."""
@@ -110,6 +136,7 @@ class Claimer:
 
     def on_started(self, state: RunState) -> None:
         """Account for a claimed run that starts executing."""
+        self.capacity.workflow_by_run[state.key] = state.workflow
         if state.deaths:
             self._suspects.on_started(state)
         elif self._share.costs:
@@ -118,6 +145,10 @@ class Claimer:
     def on_stopped(self, key: int) -> None:
         """Account for a run that ended or is only waiting, and claim another for its slot."""
         self._suspects.on_stopped(key)
+        if key in self.capacity.workflow_by_run:
+            del self.capacity.workflow_by_run[key]
+        if self._without_room:
+            self._on_room()
         if self._share.costs and self._share.refund(key):
             self.backlog = True
         if self.backlog:
@@ -143,6 +174,8 @@ class Claimer:
             self._share.stop_waiting()
         self.backlog = self.backlog or has_more
         self.claim_more()
+        if self._without_room:
+            self._host.loop.call_soon(self._on_room)  # once the claimed runs count
 
     # ------------------------------------------------------------ in a transaction
 
@@ -158,6 +191,8 @@ class Claimer:
         if self.selected is not None and start.workflow not in self.selected:
             return None
         has_slot = self._free_slots_in(transaction) > 0
+        if has_slot and (self.capacity.crowded or known._pool in self.capacity.scarce):
+            has_slot = self._fits(transaction, known.name)
         return c.Claim(host.key, known.code) if has_slot and self._is_registered(transaction) else None
 
     def claim_newly_ready(self, transaction: Transaction) -> None:
@@ -187,6 +222,9 @@ class Claimer:
                 continue
             cost = self._cost_of(run)
             if self._free_slots_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
+                is_limited = self.capacity.crowded or known[run.workflow]._pool in self.capacity.scarce
+                if is_limited and run.cancel == "none" and not self._fits(transaction, run.workflow):
+                    continue
                 if transaction.state(run.key).ready_at is not None:  # claiming another run may have changed it
                     self.claim(transaction, run.key)
                 credit -= cost
@@ -217,6 +255,12 @@ class Claimer:
         claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
         return 0 if self._host.threads.is_exhausted else self.free_slots - claimed
 
+    def _fits(self, transaction: Transaction, workflow: str, *, books: bool = True) -> bool:
+        """Return whether a run has a thread or process, beside those that the transaction has booked."""
+        if self._room[0] is not transaction:
+            self._room = transaction, {}
+        return self.capacity.fits(workflow, self._room[1], books=books)
+
     def _cost_of(self, run: RunState) -> int:
         """Return a run's cost in credit. A warm run is free, so it is never left to a worker that must replay it."""
         return 0 if run.key in self._warm.copies else self._share.costs.get(run.queue or run.workflow, 0)
@@ -229,6 +273,7 @@ class Claimer:
 
     def _claim_ready(self, transaction: Transaction) -> tuple[bool, bool]:
         """Fill the free slots. Returns whether to search again, and whether runs were left to other workers."""
+        self._without_room = ()
         if not self._host.accepts or not self._is_registered(transaction):
             return False, False
         slots = self._free_slots_in(transaction)
@@ -241,12 +286,19 @@ class Claimer:
         has_left = len(names) < len(known) or len(chosen or ()) < len(queues or ())
         if not names and not chosen:
             return False, has_left
+        scarce, crowded = self.capacity.scarce, self.capacity.crowded
+        limited = {name for name, one in [*known_workflows().items()] if one._pool in scarce or name in crowded}
+        self._without_room = limited and {name for name in limited if not self._fits(transaction, name, books=False)}
         cheapest = min(costs.get(name, 0) for name in (*names, *(chosen or ()))) if costs else 0
         most = slots if credit >= slots * cheapest or not cheapest else ceil(credit / cheapest)
-        found = self._search(transaction, names, chosen, UNSUSPECTED, min(most, self._most_at_once))
+        found = self._search(transaction, names, chosen, UNSUSPECTED, min(most, self._portion))
         has_more = found.has_suspects and self._claim_suspects(transaction, names, chosen)
-        for key in found.keys:
+        self._portion = min(2 * self._portion, self._most_at_once)
+        for taken, key in enumerate(found.keys):
             if self._free_slots_in(transaction) <= 0:
+                return True, has_left
+            if limited and not self._fits(transaction, _workflow_of(transaction, key)):
+                self._portion = 2 * taken + 2  # a search loads and locks all that it finds
                 return True, has_left
             if (cost := self._take(transaction, key, credit)) is not None:
                 credit -= cost
@@ -291,6 +343,8 @@ class Claimer:
         They are of the workflows in `names`; or, if their start chose a queue, in one of the `chosen` (None for all).
         """
         host, selected, known = self._host, self.selected, [*known_workflows()]
+        if self._without_room:
+            names, known = ([name for name in some if name not in self._without_room] for some in (names, known))
         among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most, encode(chosen)
         if selected is None:
             rows = transaction.rows("ready_runs", encode(names), *among, encode(known))

@@ -13,6 +13,7 @@ from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
+from osprotocol._engine.worker.jams import Jams
 from osprotocol._engine.worker.versions import columns_for, own_definitions, reconsider
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._error_log import is_outage
@@ -68,6 +69,7 @@ class Membership:
         self._is_checking = False
         self._limits = DeployedLimits(writer)
         self._schedules = DeclaredSchedules(worker)
+        self._jams = Jams(worker)
         self._stopped = False
         worker.claimer.on_evicted = self._evicted
 
@@ -138,6 +140,8 @@ class Membership:
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._reap_dead()
             await self._on_check(bool(self._living) and self._living[0].key == self._worker.key)
+            if await self._jams.check() and not self._stopped:
+                self._describe()
         except Exception as error:  # noqa: BLE001 - the next check tries again
             self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
@@ -157,10 +161,14 @@ class Membership:
         definitions = own_definitions(self._worker)
         if definitions != self._definitions:
             self._definitions = definitions
-            self._write("describe_worker", *columns_for(definitions, self._worker.claimer.selected))
+            self._describe()
             self._worker.claimer.on_ready()
             self._worker.on_joined()
             reconsider(self._worker)
+
+    def _describe(self) -> None:
+        selected = self._worker.claimer.selected
+        self._write("describe_worker", *columns_for(self._definitions, selected, self._jams.text_by_run))
 
     def _write(self, query: str, *values: int | str) -> None:
         key = self._worker.key

@@ -112,6 +112,7 @@ class Worker:
         self.claimer = Claimer(self, store, writer, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claimer.on_ready)
         self.processes = StepProcesses()
+        self.claimer.capacity.watch(concurrency)
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
@@ -152,6 +153,7 @@ class Worker:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
                 self.claimer.free_slots += 1
+                self.claimer.on_stopped(state.key)
                 continue
             try:
                 self._begin(workflow, state, events)
@@ -257,6 +259,7 @@ class Worker:
         """Take a slot again for an attempt that continues after waiting."""
         if attempt in self._lingering:
             del self._lingering[attempt]
+            self.claimer.capacity.workflow_by_run[attempt.key] = attempt.state.workflow
             self.claimer.free_slots -= 1
 
     def keep_warm(self, attempt: Attempt) -> bool:

@@ -623,9 +623,9 @@ class Attempt:
         self.state = state
         self.epoch = self.out.epoch = state.epoch
 
-    def park_now(self) -> None:
+    def park_now(self, *, keeps_place: bool = False) -> None:
         """Release the run and unwind its code. If it can continue, it is claimable as soon as nothing holds it."""
-        self.leave(self._release())
+        self.leave(self._release()._replace(keeps_place=True) if keeps_place else self._release())
 
     def _release(self) -> c.Yield:
         is_caught_up = not (self.runnable or self._deliveries) and self.replay.is_over

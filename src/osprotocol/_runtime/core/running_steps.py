@@ -73,6 +73,7 @@ class RunningStep(CurrentStep):
         recorded_progress: the progress that the journal has.
         parts: the parts that its code sends; None if it has sent none.
         find_key: set by an adapter whose idempotency keys do not follow its steps.
+        awaited: the ids of the runs that its code waits for.
         slots: the pool of which it holds a slot; None on the event loop.
         timeout_error: set when its timeout has expired.
     """
@@ -84,6 +85,7 @@ class RunningStep(CurrentStep):
         "_key",
         "_spent",
         "attempt",
+        "awaited",
         "call",
         "find_key",
         "name",
@@ -121,6 +123,7 @@ class RunningStep(CurrentStep):
         self.recorded_progress: Progress | None = _UNRECORDED
         self.parts: StepParts | None = None
         self._cancelled: threading.Event | None = None
+        self.awaited: dict[str, None] = {}
         self.slots: Slots | None = None
         self.timeout_error: Exception | None = None
         self._spent = (0, 0)
@@ -153,6 +156,12 @@ class RunningStep(CurrentStep):
         if self._cancelled is None:
             self._cancelled = threading.Event()
         return self._cancelled
+
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None:
+        if is_waiting:
+            self.awaited[run_id] = None
+        else:
+            self.awaited.pop(run_id, None)
 
     def callback_url(self, name: str) -> str:
         worker, key, name = self.run.worker, self.run.state.root_of_keys, check_name(name, "message name")

@@ -251,6 +251,8 @@ async def _execute(call: StepCall, failures: int) -> Any:
             finally:
                 if slots is not None:
                     slots.release()
+                    if slots.on_step_end is not None:
+                        slots.on_step_end(attempt, started_at)
         except NotAwaitedError:
             raise  # its code misused the context: repaired code executes it again
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything

@@ -18,7 +18,7 @@ Event: TypeAlias = tuple[Any, ...]
 """From a step process: what happened, the number of the call or None, and the details. The kinds:
 
 ``began``, ``returned`` and ``raised`` for the function, ``record`` for `logging`, and ``log``, ``progress``, ``spend``,
-``part`` and ``callback_url`` for `current_step()`. Only the last one gets an answer.
+``part``, ``wait`` and ``callback_url`` for `current_step()`. Only the last one gets an answer.
 """
 
 

@@ -123,6 +123,9 @@ class ProcessStep(CurrentStep):
     def cancelled(self) -> threading.Event:
         return self._cancelled
 
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None:
+        self._events.send("wait", self.number, run_id, is_waiting)
+
     def callback_url(self, name: str) -> str:
         return str(self._events.ask("callback_url", self.number, pack_fields({"name": name})))
 

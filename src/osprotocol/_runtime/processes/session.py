@@ -45,6 +45,8 @@ class CalledStep(Protocol):
     @property
     def _starters(self) -> tuple[str, ...]: ...
 
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None: ...
+
     def callback_url(self, name: str) -> str: ...
 
     def log(self, message: str, /, **fields: Any) -> None: ...
@@ -186,6 +188,8 @@ def _report(step: CalledStep, kind: str, details: list[Any]) -> None:
             step.log(unpack_fields(details[0])["message"], **unpack_fields(details[1]))
         case "progress":
             step.report_progress(*details)
+        case "wait":
+            step._note_wait(*details)
         case "spend":
             step.add_spent((details[0], details[1]))
         case _:

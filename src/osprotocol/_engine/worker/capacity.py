@@ -1,0 +1,127 @@
+"""`Capacity`: keeps a worker from holding runs for which it has no thread or process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextvars import Context
+from functools import partial
+
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.host import Host
+from osprotocol._runtime.core.slots import Slots
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
+from osprotocol.workflow import known_workflows
+
+_AHEAD_US = 250_000
+"""A slot is fully booked with this much work. Quick tasks share one, so that many are claimed in one commit."""
+_PATIENCE_S = 0.5
+"""A run that has waited this long for a slot, or at most twice as long, may be released."""
+
+Room = dict[str | Slots, int]
+"""What can still be booked, in microseconds: for the tasks of a pool, or for a crowded workflow."""
+
+
+class Capacity:
+    """Says which runs can begin. A task's pool is known; a workflow's shows when its runs have to wait for it.
+
+    Args:
+        on_room: called when more runs may fit.
+        is_in_the_way: whether a run that waits here could go to another worker, or keeps out other runs.
+
+    Attributes:
+        scarce: by name, the pools that are smaller than the worker, or for which a step has had to wait.
+        crowded: the workflows whose runs were in the way, with the pool that they waited for.
+        workflow_by_run: of the runs that hold one of the worker's own slots.
+    """
+
+    def __init__(self, host: Host, on_room: Callable[[], None], is_in_the_way: Callable[[Attempt], bool]) -> None:
+        self._host = host
+        self._on_room = on_room
+        self._is_in_the_way = is_in_the_way
+        self.scarce: dict[str | None, Slots] = {}
+        self.crowded: dict[str, Slots] = {}
+        self.workflow_by_run: dict[int, str] = {}
+        self._expected_us: dict[str, int] = {}
+        self._seen: set[Wait] = set()
+        self._is_checking = False
+
+    def watch(self, concurrency: int) -> None:
+        """Follow the worker's pools."""
+        for name, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
+            slots.on_wait = partial(self._on_wait, name, slots)
+            if slots.size < concurrency:
+                self.scarce[name], slots.on_step_end = slots, self._on_step_end
+
+    def fits(self, name: str, room: Room, *, books: bool = False) -> bool:
+        """Return whether a run of a workflow can begin. `room` is empty at first. From any thread."""
+        known = known_workflows()
+        pool = known[name]._pool if name in known else None
+        slots = self.crowded.get(name) or self.scarce.get(pool)
+        if slots is None:
+            return True
+        key = slots if pool else name
+        if key not in room and pool:
+            tasks = [one for one in list(self.workflow_by_run.values()) if one in known and known[one]._pool == pool]
+            others = max(0, self._held_by_workflows(slots) - 1)  # one task may wait, or a long map would starve all
+            room[key] = (slots.size - others) * _AHEAD_US - sum(self._expected_us.get(one, _AHEAD_US) for one in tasks)
+        elif key not in room:
+            is_waiting = any(one.workflow.name == name for one in slots.waits_by_run())
+            room[key] = 0 if is_waiting else max(slots.free, 1) * _AHEAD_US
+        if room[key] <= 0:
+            return False
+        room[key] -= self._expected_us.get(name, _AHEAD_US) if books else 0
+        return True
+
+    def _held_by_workflows(self, slots: Slots) -> int:
+        return sum(step.slots is slots and not step.run.workflow._pool for step in list(self._host.running.steps))
+
+    def _on_step_end(self, attempt: Attempt, started_at: int) -> None:
+        """Expect a slow task at once, but quick ones only after several."""
+        if attempt.workflow._pool:
+            name, took_us = attempt.workflow.name, self._host.clock.now() - started_at
+            self._expected_us[name] = min(_AHEAD_US, max(took_us, self._expected_us.get(name, _AHEAD_US) * 7 // 8, 1))
+        else:
+            self._on_room()
+
+    def _on_wait(self, name: str, slots: Slots) -> None:
+        self.scarce[name], slots.on_step_end = slots, self._on_step_end
+        self._check_later()
+
+    def _check_later(self) -> None:
+        if not self._is_checking and self._host.accepts:
+            self._is_checking = True
+            self._host.loop.call_later(_PATIENCE_S, self._check, context=Context())
+
+    def _check(self) -> None:
+        """Release the runs that have waited since the last check. One of each workflow stays, to get its turn."""
+        self._is_checking = False
+        self.crowded = {name: slots for name, slots in self.crowded.items() if not slots.free}
+        seen, self._seen = self._seen, set()
+        for slots in self.scarce.values():
+            staying, has_only_tasks = set[str](), not self._held_by_workflows(slots)
+            for attempt, waits in slots.waits_by_run().items():
+                self._seen.add(waits[0])
+                name, pool = attempt.workflow.name, attempt.workflow._pool
+                if waits[0] not in seen:
+                    continue
+                if pool:
+                    self._expected_us.clear()
+                if attempt.busy == len(waits) and self._is_in_the_way(attempt):
+                    if not pool:
+                        self.crowded[name] = slots
+                    if (name in staying or (pool and has_only_tasks)) and _can_move(attempt):
+                        attempt.park_now(keeps_place=True)
+                    staying.add(name)
+        if self._seen or self.crowded:
+            self._check_later()
+        self._on_room()
+
+
+def _can_move(attempt: Attempt) -> bool:
+    """Return whether a run that waits for a slot does nothing else, and is quick to replay."""
+    state = attempt.state
+    is_ending = attempt.judging or attempt.timing_out or state.cancel != "none"
+    is_active = attempt.runnable or attempt.pending_lookups or attempt.waits or attempt.draining
+    has_own_tasks = any(one.hosted or one.is_foreign for one in attempt.branches.values())
+    return not (is_ending or is_active or has_own_tasks) and state.event - state.chapter < SHORT_JOURNAL_EVENTS
