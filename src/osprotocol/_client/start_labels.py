@@ -7,7 +7,8 @@ from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any
 
-from osprotocol._definition.hooks import name_of, start_hooks
+from osprotocol._definition.callables import qualified_name
+from osprotocol._definition.hooks import start_hooks
 from osprotocol._lifecycle.labels import inherited
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, _is_uuid, _problem_of_labels
@@ -28,7 +29,7 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
         stored = (here.context if isinstance(here, OwnCode) else here)._labels
     labels = {} if stored is None else inherited(stored)
     for hook in tuple(start_hooks.values()) if is_callers_context else ():
-        labels |= _checked(hook(workflow), f"the result of on_start hook {name_of(hook)}")
+        labels |= _checked(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
     if not labels:
         return options
     names = tuple(dict.fromkeys((*options.inherited_labels, *labels)))

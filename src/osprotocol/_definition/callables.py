@@ -136,3 +136,8 @@ class StepMethod:
 
     def __repr__(self) -> str:
         return repr(self._function)
+
+
+def qualified_name(function: Any) -> str:
+    """Return the name of a callable with that of its module."""
+    return f"{getattr(function, '__module__', '?')}.{getattr(function, '__qualname__', None) or repr(function)}"

@@ -6,6 +6,7 @@ import inspect
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
+from osprotocol._definition.callables import qualified_name
 from osprotocol.errors import WorkflowDefinitionError
 
 S = TypeVar("S", bound=Callable[[Any], Mapping[str, object] | None])
@@ -30,7 +31,9 @@ def on_start(function: S, /) -> S:
     """
     kinds = inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction
     if any(is_kind(function) for is_kind in kinds):
-        raise WorkflowDefinitionError(f"on_start hook {name_of(function)}", "it must be a plain 'def' that returns")
+        raise WorkflowDefinitionError(
+            f"on_start hook {qualified_name(function)}", "it must be a plain 'def' that returns"
+        )
     _register(start_hooks, "on_start", "the workflow", function)
     return function
 
@@ -50,21 +53,16 @@ def around_step(function: A, /) -> A:
     """
     if not inspect.isgeneratorfunction(inspect.unwrap(function)):
         problem = "it must be a 'def' that yields once; without 'async', it wraps async steps too"
-        raise WorkflowDefinitionError(f"around_step hook {name_of(function)}", problem)
+        raise WorkflowDefinitionError(f"around_step hook {qualified_name(function)}", problem)
     _register(step_hooks, "around_step", "the step", function)
     return function
 
 
 def _register(hooks: dict[object, Callable[[Any], Any]], kind: str, argument: str, function: Any) -> None:
-    name = name_of(function)
+    name = qualified_name(function)
     try:
         inspect.signature(function).bind(None)
     except (TypeError, ValueError):
         raise WorkflowDefinitionError(f"{kind} hook {name}", f"it must take one argument, {argument}") from None
     is_named = inspect.isfunction(function) and "<" not in name and function.__name__ != "_"
     hooks[name if is_named else id(function)] = function
-
-
-def name_of(hook: Any) -> str:
-    """Return the qualified name of a hook."""
-    return f"{getattr(hook, '__module__', '?')}.{getattr(hook, '__qualname__', repr(hook))}"

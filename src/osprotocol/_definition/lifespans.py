@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, TypeVar
 
+from osprotocol._definition.callables import qualified_name
 from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -33,7 +34,7 @@ def lifespan(function: F, /) -> F:
     Raises:
         WorkflowDefinitionError: the function does not yield, or needs arguments.
     """
-    name = f"{getattr(function, '__module__', '?')}.{getattr(function, '__qualname__', repr(function))}"
+    name = qualified_name(function)
     inner = inspect.unwrap(function)
     if not inspect.isasyncgenfunction(inner) and not inspect.isgeneratorfunction(inner):
         raise WorkflowDefinitionError(f"lifespan {name}", "it must be a function that yields once, while workers run")

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any
 
-from osprotocol._definition.hooks import name_of
+from osprotocol._definition.callables import qualified_name
 from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, running
@@ -49,7 +49,7 @@ class Hooks(ExitStack):
             except StopIteration:
                 return
             generator.close()
-        raise WorkflowDefinitionError(f"around_step hook {name_of(hook)}", "it must yield exactly once")
+        raise WorkflowDefinitionError(f"around_step hook {qualified_name(hook)}", "it must yield exactly once")
 
 
 def with_hooks(definition: StepDefinition, hooks: tuple[Hook, ...]) -> StepDefinition:

@@ -92,11 +92,8 @@ class SqliteReader(Reader):
 def load_run(connection: apsw.Connection, key: int) -> RunState | None:
     """Return the run with that key, with its open requests."""
     row = connection.execute(QUERIES["load_run"], (key,)).fetchone()
-    return None if row is None else _with_requests(connection, run_of_row(row))
-
-
-def _with_requests(connection: apsw.Connection, state: RunState) -> RunState:
-    if not state.open_requests:
+    state = None if row is None else run_of_row(row)
+    if state is None or not state.open_requests:
         return state
     rows = connection.execute(QUERIES["open_requests"], (state.key, None))
     return state.but(requests=tuple(map(RequestState._make, rows)))

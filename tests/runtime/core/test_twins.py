@@ -9,7 +9,10 @@ import pytest
 
 from osprotocol import current_context, testing, workflow
 from osprotocol._runtime.marks import subject_of
-from osprotocol.agents._hosted import about, as_step, decide, label_of
+from osprotocol.agents import Ask
+from osprotocol.agents._decisions import decide
+from osprotocol.agents._hosted import about, as_step, label_of
+from osprotocol.agents._verdicts import Verdict
 from osprotocol.errors import RunFailedError, StepFailedError
 
 ITEMS = ["a", "b", "c"]
@@ -315,7 +318,7 @@ async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(sec
     async def agent(content):
         await passes.model("anything", content)
         for call in ("first", "second"):
-            await decide({}, "pay", {}, call, None)
+            await decide(Verdict({}, "pay", {}, Ask(), call), call, None)
             await as_step("pay", call, pay, content=content)
 
     @workflow(name="twins.approved")

@@ -133,12 +133,10 @@ class Agenda:
         wait = Wait(loop=attempt.loop)
         self.add(moment, branch, wait, None, None)
         self._steps.add(wait)
-        attempt.busy += 1
         try:
             with contextlib.suppress(BranchStopped):  # the branch has lost, but its outcome is still recorded
-                await attempt.wait_on(branch, wait)
+                await attempt.wait_on(branch, wait, is_busy=True)
         finally:
-            attempt.busy -= 1
             self._steps.discard(wait)
 
     # ------------------------------------------------------------------ delivering

@@ -377,20 +377,19 @@ class Attempt:
     async def _synced(self, branch: Branch) -> None:
         wait = Wait(loop=self.loop)
         self.out.when_synced(wait)
-        self.busy += 1
-        try:
-            await self.wait_on(branch, wait)
-        finally:
-            self.busy -= 1
+        await self.wait_on(branch, wait, is_busy=True)
 
-    async def wait_on(self, branch: Branch, wait: Wait) -> Any:
+    async def wait_on(self, branch: Branch, wait: Wait, *, is_busy: bool = False) -> Any:
+        """Suspend a branch. With `is_busy`, the run is not parked meanwhile."""
         if self.unwinding and not wait.done():
             raise Unwind  # the run was unwound before the branch got here
         branch.wait = wait
+        self.busy += is_busy
         try:
             return await wait
         finally:
             branch.wait = None
+            self.busy -= is_busy
 
     async def outcome(self, branch: Branch, position: str, wait: Wait | None = None) -> Any:
         """Wait for the outcome of the operation at a position."""

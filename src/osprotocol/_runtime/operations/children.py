@@ -52,7 +52,25 @@ if TYPE_CHECKING:
     from osprotocol._store.transaction import Change, Transaction
 
 
-class _ChildCall(OperationCall):
+class RunCall(OperationCall):
+    """A call that starts a run of a workflow with the input `data`."""
+
+    __slots__ = ("attempt", "data", "draws", "position", "workflow")
+    draws: str
+
+    def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
+        super().__init__("child", workflow.name, child_digest(workflow, data))
+        self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
+        attempt.out.require_format_of(data)
+
+    def has_unstable_digest(self) -> bool:
+        return Arguments(*self.workflow.parameters.load(self.data)).is_restated
+
+    def show(self) -> dict[str, Any]:
+        return {"input": decode(self.data)}
+
+
+class _ChildCall(RunCall):
     """One call of `ctx.run`.
 
     Attributes:
@@ -63,16 +81,12 @@ class _ChildCall(OperationCall):
         wait: what the code waits on.
     """
 
-    __slots__ = ("attempt", "branch", "data", "draws", "id", "key", "position", "wait", "workflow")
+    __slots__ = ("branch", "id", "key", "wait")
     branch: Branch
     wait: Wait
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
-        super().__init__("child", workflow.name, child_digest(workflow, data))
-        self.attempt = attempt
-        self.position = position
-        self.workflow = workflow
-        self.data = data
+        super().__init__(attempt, position, workflow, data)
         self.id = self.draws = ""
         self.key = 0
 
@@ -88,12 +102,6 @@ class _ChildCall(OperationCall):
         return self.attempt.state.is_from_first_release and recorded.digest == first_release.child_digest(
             without_annex(self.data)
         )
-
-    def has_unstable_digest(self) -> bool:
-        return Arguments(*self.workflow.parameters.load(self.data)).is_restated
-
-    def show(self) -> dict[str, Any]:
-        return {"input": decode(self.data)}
 
     def load(self, outcome: str) -> object:
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
@@ -210,7 +218,6 @@ async def run_child(
     if attempt.state.depth + 1 > _limits.CHILD_DEPTH:
         raise LimitExceededError("nested child runs", attempt.state.depth + 1, "CHILD_DEPTH", _limits.CHILD_DEPTH)
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
-    attempt.out.require_format_of(data)
     refuse_connection(workflow.run_options)
     if workflow.run_options.idempotency_key is not None:
         raise InvalidOptionError("idempotency_key", "is not allowed for a child run, which its parent starts only once")

@@ -63,14 +63,10 @@ def _may_have_effect(recorded: Recorded) -> bool:
 
 
 async def _let_others_claim(attempt: Attempt, branch: Branch) -> None:
-    attempt.busy += 1
-    try:
-        for _ in range(_ROUNDS):
-            wait = Wait(loop=attempt.loop)
-            attempt.loop.call_soon(attempt.resolve, wait)
-            await attempt.wait_on(branch, wait)
-    finally:
-        attempt.busy -= 1
+    for _ in range(_ROUNDS):
+        wait = Wait(loop=attempt.loop)
+        attempt.loop.call_soon(attempt.resolve, wait)
+        await attempt.wait_on(branch, wait, is_busy=True)
 
 
 def take_accepted(attempt: Attempt, position: str, call: OperationCall, answer: str) -> Recorded:

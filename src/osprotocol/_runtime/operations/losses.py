@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 def report_losses(
     attempt: Attempt, what: str, losses: list[Loss], *, is_input: bool = False, strict: bool = False
 ) -> None:
-    """Warn of each loss that is not in the run's log yet.
+    """Warn of each loss that is not in the run's log yet, from any thread.
 
     Raises:
         InvalidValueError: `strict` is set or the run's workflow is strict, or an input would lose an excluded field.
     """
     for text in check_losses(what, losses, is_input=is_input, strict=strict or attempt.workflow.strict):
-        attempt.worker.warn_once(attempt, text)
+        attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)

@@ -10,14 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import START_STEP
-from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
+from osprotocol._runtime.core.mismatch import check_recorded
 from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.failures import error_info
-from osprotocol._runtime.operations.children import child_digest, has_input
+from osprotocol._runtime.operations.children import RunCall, has_input
 from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
@@ -36,19 +35,16 @@ _KEY_MARK = "/"
 _KEY_CHARACTERS = 12
 
 
-class _StartCall(OperationCall):
+class _StartCall(RunCall):
     """One call of `ctx.start`. Its digest covers the input and the idempotency key."""
 
-    __slots__ = ("attempt", "data", "draws", "key_digest", "position", "workflow")
+    __slots__ = ("key_digest",)
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
         key = workflow.run_options.idempotency_key
         self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
-        super().__init__("step", START_STEP + workflow.name, child_digest(workflow, data) + _KEY_MARK + self.key_digest)
-        self.attempt = attempt
-        self.position = position
-        self.workflow = workflow
-        self.data = data
+        super().__init__(attempt, position, workflow, data)
+        self.kind, self.name, self.digest = "step", START_STEP + self.name, f"{self.digest}{_KEY_MARK}{self.key_digest}"
         self.draws = "" if attempt.draws is None else attempt.draws.mark
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
@@ -57,12 +53,6 @@ class _StartCall(OperationCall):
         if (recorded.digest or "").rpartition(_KEY_MARK)[2] != self.key_digest:
             return {"key": self.workflow.run_options.idempotency_key}
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
-
-    def has_unstable_digest(self) -> bool:
-        return Arguments(*self.workflow.parameters.load(self.data)).is_restated
-
-    def show(self) -> dict[str, Any]:
-        return {"input": decode(self.data)}
 
     def load(self, outcome: str) -> object:
         if not isinstance(run_id := decode(outcome), str):
@@ -89,7 +79,6 @@ async def start_run(
     if not isinstance(workflow, Workflow):
         raise InvalidOptionError("ctx.start", f"needs a @workflow or a @task, not {workflow!r:.60}")
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
-    attempt.out.require_format_of(data)
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
@@ -142,9 +131,5 @@ async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
 
     attempt.activate()
     attempt.out.transact(begin, on_committed)
-    attempt.busy += 1
-    try:
-        outcome: c.Entry = await attempt.wait_on(branch, wait)
-    finally:
-        attempt.busy -= 1
+    outcome: c.Entry = await attempt.wait_on(branch, wait, is_busy=True)
     return outcome

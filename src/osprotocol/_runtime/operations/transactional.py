@@ -15,10 +15,9 @@ from typing import Any
 from osprotocol._definition import transactions
 from osprotocol._ids import random_uuid
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.receipts.table import Receipt
-from osprotocol._values.serialization.losses import check_losses
-from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError, SecondLibraryError
 from osprotocol.workflow import StepDefinition
@@ -63,11 +62,7 @@ def with_receipt(call: StepCall) -> StepDefinition:
 
 def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str, Any]:
     """Encode a result before the commit, so that one that cannot be stored rolls the rows back."""
-
-    def report(what: str, losses: list[Loss]) -> None:
-        for text in check_losses(what, losses, is_input=False, strict=attempt.workflow.strict):
-            attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
-
+    report = functools.partial(report_losses, attempt)
     data, result = definition.result.dump(definition.result.drain(value), report)
     if current_step().cancelled.is_set():
         raise RuntimeError("the step was cancelled or timed out, so its transaction was rolled back")

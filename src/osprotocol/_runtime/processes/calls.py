@@ -8,8 +8,8 @@ import pickle
 from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
-from osprotocol._definition.callables import layers_at
-from osprotocol._definition.hooks import name_of, step_hooks
+from osprotocol._definition.callables import layers_at, qualified_name
+from osprotocol._definition.hooks import step_hooks
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
     GUARD_ADVICE,
@@ -119,7 +119,7 @@ def _rejection(
 
     if isinstance(function, MethodType) and (why := obstacle(function.__self__)):
         return WorkflowDefinitionError(step, f"its object {why}; use a function with plain arguments")
-    hooks = ((f"around_step hook {name_of(one)}", one) for one in step_hooks.values())
+    hooks = ((f"around_step hook {qualified_name(one)}", one) for one in step_hooks.values())
     for what, part in (("function", function), ("codec", definition.options.codec), *hooks):
         if why := obstacle(part):
             return WorkflowDefinitionError(step, f"its {what} {why}; define it at the top level of a module")

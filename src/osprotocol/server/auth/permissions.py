@@ -126,6 +126,15 @@ class Principal:
             subject = "token" if self.via.startswith("token ") else "user"
             raise NotPermittedError(self.name, action, f"this {subject} is limited to certain workflows")
 
+    def check_session(self, action: str, advice: str = "sign in and do so under Settings") -> None:
+        """Reject an action that would outlast a leaked token, such as redirecting votes or links.
+
+        Raises:
+            NotPermittedError: the principal is a token, and not an admin's.
+        """
+        if self.session is None and not self.may(Permission.PEOPLE):
+            raise NotPermittedError(self.name, f"{action} with a token", advice)
+
     def sees(self, workflow: str) -> bool:
         """Return whether a workflow's runs are visible to this principal."""
         return self.workflows is None or workflow in self.workflows

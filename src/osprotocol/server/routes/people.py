@@ -156,7 +156,7 @@ async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], json
 
     This needs a browser session or the token of an admin.
     """
-    check_away(who)
+    who.check_session("choose a deputy")
 
     async def act() -> Response:
         await here.services.users.set_away(who.name, call.body.until, call.body.deputy, by=who.name)
@@ -174,16 +174,6 @@ async def come_back(here: Here, who: Anybody) -> Response:
     with acting_as(who):
         await here.services.users.set_away(who.name, None, None, by=who.name)
     return Response(status_code=204)
-
-
-def check_away(who: Principal) -> None:
-    """Refuse to give the votes of a person away for a token, which may have leaked: that would last longer.
-
-    Raises:
-        NotPermittedError: it is one, and not an admin's.
-    """
-    if who.session is None and not who.may(Permission.PEOPLE):
-        raise e.NotPermittedError(who.name, "choose a deputy with a token", "sign in and do so under Settings")
 
 
 # -------------------------------------------------------------------------- users
@@ -346,10 +336,8 @@ def check_new_token(who: Principal, body: NewTokenBody) -> None:
         NotPermittedError: it would have more.
     """
     is_own = body.user is None or identity(body.user) == identity(who.name)
-    if is_own and who.session is None and not who.may(Permission.PEOPLE):
-        # One that leaked must not make others that live longer.
-        advice = "sign in and create it under Settings, or use an admin's token"
-        raise e.NotPermittedError(who.name, "create a token with a token", advice)
+    if is_own:
+        who.check_session("create a token", "sign in and create it under Settings, or use an admin's token")
     if not is_own:
         who.check(Permission.PEOPLE)
     roles = {Role(name) for name in body.roles or ()}

@@ -39,7 +39,7 @@ async def set_my_reach(here: Here, who: Anybody, call: Chosen) -> Response:
 
     This needs a browser session or the token of an admin.
     """
-    check_reach(who)
+    who.check_session("change addresses for notifications")
     return await _set(here, who.name, call)
 
 
@@ -68,17 +68,6 @@ async def set_reach(owner: str, here: Here, who: Keeper, call: Chosen) -> Respon
 async def test_reach(owner: str, request: Request, here: Here, who: Keeper, call: Nothing) -> Response:
     """Send a test notification to each address of a user or group, and return the results."""
     return await _test(request, here, owner, call)
-
-
-def check_reach(who: Principal) -> None:
-    """Refuse to let a token, which may have leaked, lead a person's notifications elsewhere: they have links to answer.
-
-    Raises:
-        NotPermittedError: it is one, and not an admin's.
-    """
-    if who.session is None and not who.may(Permission.PEOPLE):
-        advice = "sign in and do so under Settings"
-        raise e.NotPermittedError(who.name, "change addresses for notifications with a token", advice)
 
 
 async def _set(here: ScopedState, owner: str, call: Call[ReachBody]) -> Response:

@@ -15,7 +15,7 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.routes.reach import check_reach, try_reach
+from osprotocol.server.routes.reach import try_reach
 from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
@@ -74,7 +74,7 @@ async def change_reach(request: Request, here: Here, who: Anybody) -> Response:
             who.check(Permission.PEOPLE)
         if given["action"] == "test":
             return await _page(request, here, tested=await try_reach(request, here, owner))
-        check_reach(who)
+        who.check_session("change addresses for notifications")
         known = (await here.services.addresses.get(owner)).addresses
         kept = [one for one in known if (one.channel, one.to) != (given["channel"], given["to"])]
         if given["action"] == "add":

@@ -17,7 +17,7 @@ from osprotocol.server.console.pages.devices import device_values
 from osprotocol.server.console.pages.reach import reach_values
 from osprotocol.server.console.rendering import THEME_COOKIE, Given, now, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.routes.people import ChangeUserBody, NewTokenBody, check_away, check_new_token, own_tokens
+from osprotocol.server.routes.people import ChangeUserBody, NewTokenBody, check_new_token, own_tokens
 from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
@@ -122,7 +122,7 @@ async def choose_deputy(request: Request, here: Here, who: Anybody) -> Response:
     form = await request.form(max_files=0)
     deputy, days = str(form.get("deputy", "")).strip(), str(form.get("days", ""))
     try:
-        check_away(who)
+        who.check_session("choose a deputy")
         if days not in ABSENCES and form.get("action") != "back":
             raise InvalidOptionError("until", "choose one of the listed times")
         until = None if form.get("action") == "back" else now(request) + timedelta(days=int(days))
