@@ -49,6 +49,10 @@ def test_a_cancelled_task_has_failed(facts):
     assert (status, error, "not needed" in text) == ("FAILED", "RunCancelledError", True)
 
 
+def test_a_run_that_a_release_started_in_another_queue_finishes(facts):
+    assert facts["copy"] == ["completed", "mail"]
+
+
 def test_another_queue_uses_the_same_workflow(facts):
     assert facts["queues"] == ["tests.django.store.tasks.add"] * 2
 

@@ -197,6 +197,9 @@ class RunOptions(Options):
                 raise InvalidOptionError(option, "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
         if isinstance(self.expires, timedelta):
             duration_ms(self.expires, "expires", least=1)
+        elif self.expires is not None and 0 < self.expires.timestamp() * 1_000 <= _limits.DURATION_MS:
+            # In JSON, "90" is read as 90 seconds after 1970.
+            raise InvalidOptionError("expires", f"is in {self.expires.year}; in JSON, write a duration as 'PT90S'")
         if self.queue is not None:
             check_queue(self.queue, "queue")
         if self.by is not None and (problem := _problem_of_starters(self.starters)):

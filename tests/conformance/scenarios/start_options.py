@@ -26,6 +26,7 @@ async def _statuses(h):
 async def a_bad_queue_expiry_or_keep_is_rejected_by_name(h):
     """An invalid `queue`, `expires` or `keep` raises an error that names it."""
     bad = {"queue": ["", "a,b", 5], "expires": [-1, 0, True, "soon", 1e30, datetime.fromisoformat("2030-01-01")]}
+    bad["expires"].append(datetime.fromisoformat("1970-01-01T00:01:30Z"))
     for name, values in (bad | {"keep": [-1, "long", False]}).items():
         for value in values:
             with refused(InvalidOptionError) as caught:

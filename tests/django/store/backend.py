@@ -18,6 +18,7 @@ django.setup()
 
 from osprotocol.django import Backend  # noqa: E402
 from osprotocol.django.task_results import StoredError  # noqa: E402
+from osprotocol.workflow import find_workflow  # noqa: E402
 from tests.django.store import tasks  # noqa: E402
 from tests.django.store.workflows import greet  # noqa: E402
 
@@ -81,6 +82,8 @@ def compare():
     for name, (task, args, kwargs) in CALLS.items():
         facts["immediate"][name] = described(task.using(backend="immediate").enqueue(*args, **kwargs))
         facts["default"][name] = described(finished(task.using(backend="default").enqueue(*args, **kwargs)))
+    copy = runs.start(find_workflow("tests.django.store.tasks.add:mail"), [4], {})
+    facts["copy"] = [copy.wait(), tasks.add.get_result(copy.id).task.queue_name]
     facts["refreshed"] = [early.status, finished(early).return_value, early.status]
     early.refresh()
     facts["refreshed"] += [early.status, early.return_value]
