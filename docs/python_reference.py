@@ -44,7 +44,18 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     (
         "Test workflows",
         testing,
-        ("verify", "Verifier", "connect", "VirtualClient", "VirtualClock", "People", "Person", "Given", "Message"),
+        (
+            "verify",
+            "blocking",
+            "Verifier",
+            "connect",
+            "VirtualClient",
+            "VirtualClock",
+            "People",
+            "Person",
+            "Given",
+            "Message",
+        ),
     ),
     ("The pytest fixture", testing, ("BlockingVirtualClient", "BlockingClock")),
 )
@@ -96,6 +107,8 @@ def _table(rows: list[tuple[str, str]]) -> list[str]:
 def _function(module: ModuleType, name: str, found: Any) -> tuple[str, str]:
     if not callable(found):
         return name, f"`{found!r}` in this version."
+    if inspect.ismodule(found):  # a context manager that shares its name with a module
+        return f"with {found.__name__.removeprefix('osprotocol.')}() as client", _summary(inspect.unwrap(found))
     before = (
         "await "
         if inspect.iscoroutinefunction(found)

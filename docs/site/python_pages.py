@@ -65,6 +65,7 @@ def _members(found: object) -> list[str] | bool:
 
 def _path_of(found: object) -> str:
     """Return where it is defined. Public paths such as ``osprotocol.workflow`` are also modules."""
+    found = found.__wrapped__ if inspect.ismodule(found) else found
     return f"{found.__module__}.{found.__qualname__}"  # type: ignore[attr-defined]
 
 

@@ -7,7 +7,7 @@ from typing import Any, assert_type
 
 import osprotocol
 from osprotocol import Approval, BlockingClient, BlockingExecution, Event, RunSnapshot, RunStatus
-from osprotocol.testing import BlockingVirtualClient
+from osprotocol.testing import BlockingVirtualClient, blocking
 from tests.typing.definitions import Order, Receipt, publish, sell
 
 
@@ -39,3 +39,8 @@ def list_and_answer(runs: BlockingClient) -> None:
 def in_a_test(osp: BlockingVirtualClient) -> None:
     osp.clock.advance(60)
     assert_type(osp.start(publish, "Tokyo").result(), str)
+
+
+def without_pytest() -> None:
+    with blocking() as client:
+        assert_type(client, BlockingVirtualClient)

@@ -1,4 +1,4 @@
-"""The client of the pytest fixture ``osp``: the blocking client over `testing.connect`.
+"""The client of ``testing.blocking()`` and the pytest fixture ``osp``: the blocking client over `testing.connect`.
 
 Runs move only during its calls, and each call returns when they have come to rest. So a test never races with a step.
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
@@ -15,6 +16,7 @@ from contextvars import Context
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING, TypeVar
 
 from osprotocol._blocking.background import background
@@ -52,7 +54,7 @@ class _RestingClock(VirtualClock):
             while not self._is_quiet or not (self.turns is None or self.turns.is_idle):
                 if time.monotonic() > until:
                     raise AssertionError(
-                        f"a step is still running after {PATIENCE_S:g} s, and each call of the fixture 'osp' waits for "
+                        f"a step is still running after {PATIENCE_S:g} s, and each call of this test client waits for "
                         "the running steps; to control a run during a step, use 'async with testing.connect()'"
                     )
                 await super().settle()
@@ -151,7 +153,7 @@ class BlockingClock:
 
 
 class BlockingVirtualClient(BlockingClient):
-    """The value of the fixture ``osp``. It has the members of `BlockingClient`.
+    """The value of ``testing.blocking()`` and of the fixture ``osp``. It has the members of `BlockingClient`.
 
     Attributes:
         clock: the virtual clock.
@@ -172,7 +174,7 @@ class BlockingVirtualClient(BlockingClient):
 
 @contextmanager
 def connect_blocking() -> Iterator[BlockingVirtualClient]:
-    """Connect a test client on the background loop. All blocking calls of the process go to it meanwhile."""
+    """Connect a blocking test client for a ``with`` block. All blocking calls of the process go to it meanwhile."""
     lender, clock = None, _RestingClock(autojump=True)
     if django_connections.is_set_up():
         from osprotocol.django.testing import Lender
@@ -220,3 +222,12 @@ def _as_default(path: Path) -> Iterator[None]:
         os.environ.pop("OSP_URL", None)
         if before is not None:
             os.environ["OSP_URL"] = before
+
+
+class _CallableModule(ModuleType):
+    """``testing.blocking`` is both a function and the released path of this module."""
+
+    __call__ = __wrapped__ = staticmethod(connect_blocking)
+
+
+sys.modules[__name__].__class__ = _CallableModule
