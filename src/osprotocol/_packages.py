@@ -22,6 +22,8 @@ _CLIENTS = (
 _KNOWN = INSTRUMENTATION | {*_FRAMEWORKS.split(), *_CLIENTS.split(), *sys.stdlib_module_names}
 _INSTALLED = re.compile(r".*[/\\](?:site|dist)-packages[/\\][^/\\]+")
 PYTHON = os.path.dirname(os.__file__) + os.sep
+application_packages: set[str] = set()
+"""Those that define a workflow or a step. They are no libraries, even if they are installed."""
 
 
 def package_of(module: object) -> str:
@@ -35,6 +37,12 @@ def is_infrastructure(module: str) -> bool:
     if package == "agents":  # users give their own packages this name too
         return "agents.function_schema" in sys.modules
     return package in _KNOWN
+
+
+def note_application(function: object) -> None:
+    """Count the package of a workflow or a step among the `application_packages`."""
+    if not is_infrastructure(module := getattr(function, "__module__", "builtins")):
+        application_packages.add(package_of(module))
 
 
 def installed_root(file: str) -> str | None:

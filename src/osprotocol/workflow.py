@@ -36,6 +36,7 @@ from osprotocol._definition.code_version import digest_of_source
 from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
 from osprotocol._definition.queues import queue_name
 from osprotocol._ids import check_name
+from osprotocol._packages import note_application
 from osprotocol._values.inspection.annotations import Annotations, deferred, parameters_of
 from osprotocol.errors import (
     DirectCallError,
@@ -237,6 +238,7 @@ def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
     if options.transaction is not None:
         others = {"process": options.process, "at_most_once": options.at_most_once}
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
+    note_application(function)
     marked = cast(Any, _plain(function))
     marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)
@@ -654,6 +656,7 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     defined.code = defined.version or digest_of_source(defined.function, Workflow, *Workflow.__subclasses__())
     defined._key_code = _key_code_of(defined)
     _workflows[defined.name] = defined
+    note_application(defined.function)
     if defined.options.has_functions:
         _with_functions.add(defined.name)
     return defined

@@ -11,6 +11,7 @@ from typing import Annotated, Self
 import typer
 
 from osprotocol._exit import process_exit
+from osprotocol._runtime.own_logging import loggers_reached
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli import output
 from osprotocol.cli.output import clean, say
@@ -53,6 +54,11 @@ class _StderrHandler(logging.Handler):
     def __init__(self, log_format: str) -> None:
         super().__init__(logging.WARNING)
         self.setFormatter(logging.Formatter(log_format))
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        """Outside runs, leave a record to the program's handlers if it reaches any, as ``lastResort`` does."""
+        loggers = [] if hasattr(record, "run_id") else loggers_reached(logging.getLogger(record.name))
+        return all(handler is self for one in loggers for handler in one.handlers) and bool(super().filter(record))
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write the record."""

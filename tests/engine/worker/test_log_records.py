@@ -42,7 +42,7 @@ async def test_records_name_their_run_workflow_and_step(caplog: pytest.LogCaptur
         await ctx.step(on_loop)
         await ctx.step(in_thread)
 
-    original = logging.Logger.handle
+    original = logging.Logger.filter
     async with testing.connect():
         execution = await named.start()
         await execution.result
@@ -52,7 +52,7 @@ async def test_records_name_their_run_workflow_and_step(caplog: pytest.LogCaptur
     assert {one.msg: one.step for one in inside} == steps
     assert {(one.run_id, one.workflow) for one in inside} == {(execution.id, "logs.named")}
     assert not hasattr(outside, "run_id")
-    assert logging.Logger.handle is original
+    assert logging.Logger.filter is original
 
 
 @pytest.mark.parametrize("logs_again", [False, True])
@@ -63,7 +63,7 @@ async def test_a_program_may_replace_the_root_handlers(monkeypatch: pytest.Monke
     async def configured(ctx: Context) -> None:
         await ctx.step(on_loop)
 
-    original, own = logging.Logger.handle, logging.NullHandler()
+    original, own = logging.Logger.filter, logging.NullHandler()
     monkeypatch.setattr(logging.root, "handlers", [])
     async with testing.connect():
         logging.basicConfig(force=True, handlers=[own])
@@ -71,7 +71,7 @@ async def test_a_program_may_replace_the_root_handlers(monkeypatch: pytest.Monke
             execution = await configured.start()
             await execution.result
             assert list(execution.logs) == ["on loop"]
-    assert (logging.Logger.handle, logging.root.handlers) == (original, [own])
+    assert (logging.Logger.filter, logging.root.handlers) == (original, [own])
 
 
 async def chatty(ctx: Context) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
-from osprotocol._engine.worker.log_context import run_of_callback
+from osprotocol._engine.worker.log_capture import run_of_callback
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy

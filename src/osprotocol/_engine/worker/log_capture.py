@@ -1,16 +1,32 @@
-"""Captures records of the standard `logging` module into the log of the run that made them."""
+"""Adds the run to each `logging` record that its code writes, stores it in the run's log, and drops those of a replay.
+
+This happens in a wrapper of `Logger.filter`, which returns before the handlers look for their caller. A handler of ours
+would disable ``basicConfig`` and ``lastResort``, and a record factory cannot drop a record.
+"""
 
 from __future__ import annotations
 
 import logging
 import sys
+import threading
 from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Any
 
-from osprotocol._engine.worker.log_context import log_context
+from osprotocol._lifecycle.state import RunState
+from osprotocol._packages import package_of
+from osprotocol._runtime import own_logging
 from osprotocol._runtime.core.host import Host
+from osprotocol._runtime.core.repetition import is_repeating
 from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
+
+run_of_callback: ContextVar[RunState | None] = ContextVar("osprotocol_run_of_callback", default=None)
+_level_by_worker: dict[Host, int] = {}
+_wrapped: dict[str, tuple[object, object]] = {}
+"""The original and the wrapper of methods of `Logger`."""
+_lock = threading.Lock()
 
 
 def run_of(record: logging.LogRecord) -> str | None:
@@ -20,90 +36,86 @@ def run_of(record: logging.LogRecord) -> str | None:
     return about or (None if attempt is None else attempt.id)
 
 
-class RunHandler(logging.Handler):
-    """Sends the records that are emitted while a run of its worker executes to that run's log.
-
-    Args:
-        worker: the worker whose runs it captures; a process may have several.
-        level: records below it are ignored.
-        before: the root logger's level without any handler of ours.
-    """
-
-    def __init__(self, worker: Host, level: int, before: int) -> None:
-        super().__init__(level)
-        self.worker = worker
-        self.before = before
-
-    def emit(self, record: logging.LogRecord) -> None:
-        attempt = executing_attempt.get()
-        if hasattr(record, "is_alert"):
-            attempt = None  # an alert: it is emitted in the committer's context, and its run has its own lines
-        current = running.get()
-        in_step = isinstance(current, CurrentStep)
-        if (
-            attempt is not None
-            and attempt.worker is self.worker
-            and not attempt.unwinding
-            and (in_step or attempt.is_new(attempt.branch_here()))
-        ):
-            step = current.ref if isinstance(current, RunningStep) else None
-            try:
-                message = record.getMessage()
-                if record.exc_info:
-                    message += "\n" + logging.Formatter().formatException(record.exc_info)
-                elif record.exc_text:  # from a step process
-                    message += "\n" + record.exc_text
-            except Exception:  # noqa: BLE001 - logging never raises into the code that logs
-                self.handleError(record)
-                return
-            worker = self.worker
-            worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
-        handlers = logging.getLogger().handlers
-        is_alone = handlers[:1] == [self] and all(isinstance(one, RunHandler) for one in handlers)
-        if is_alone and record.levelno >= logging.WARNING and sys.stderr is not None:
-            # Logging is not configured, so print what Python would print without our handler.
-            logging.lastResort.handle(record) if logging.lastResort else None
+def _run_here() -> RunState | None:
+    attempt = executing_attempt.get()
+    return run_of_callback.get() or (None if attempt is None else attempt.state)
 
 
-class _AsBefore(logging.Filter):
-    """Keeps the program's own handlers from printing what they would not have printed without us."""
+def _capturing(original: Callable[..., Any]) -> Callable[..., Any]:
+    def filter(self: logging.Logger, record: logging.LogRecord) -> Any:
+        state = _run_here()
+        if state is None or hasattr(record, "is_alert"):  # an alert is emitted in the committer's context
+            return original(self, record)
+        attempt, step, is_ours = executing_attempt.get(), running.get(), package_of(record.name) == "osprotocol"
+        if not is_ours and is_repeating():
+            return False
+        # The engine's own work runs in the context variables of whichever run has scheduled it.
+        if not is_ours or (attempt is not None and attempt.branch_here() is not None):
+            name = step.name if isinstance(step, RunningStep) else None
+            for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
+                vars(record).setdefault(field, value)
+        passed = original(self, record)
+        return passed and _capture(self, passed if isinstance(passed, logging.LogRecord) else record) and passed
 
-    def __init__(self, level: int) -> None:
-        super().__init__()
-        self.level = level
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        if record.levelno >= self.level:
-            return True
-        logger: logging.Logger | None = logging.getLogger(record.name)
-        while logger is not None and logger.parent is not None:
-            if logger.level:
-                return True
-            logger = logger.parent
-        return False
+    return filter
 
 
-def _ours() -> list[RunHandler]:
-    return [handler for handler in log_context.handlers if isinstance(handler, RunHandler)]
+def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
+    """Store a record after the handlers' filters, which may mask it. Return whether the handlers still need it."""
+    loggers = own_logging.loggers_reached(logger)
+    handlers = [handler for one in loggers for handler in one.handlers if record.levelno >= handler.level]
+    if is_handled := own_logging.is_only_for_runs(logger, record.levelno):
+        for handler in handlers:
+            (handler.filter if handler in logging.root.handlers else handler.handle)(record)
+    elif is_handled := any(handler.filters for handler in handlers):
+        logger.callHandlers(record)
+    if loggers[-1] is logging.root:
+        _store(record)
+    return not is_handled
+
+
+def _store(record: logging.LogRecord) -> None:
+    attempt, current = executing_attempt.get(), running.get()
+    if attempt is None or attempt.unwinding or record.levelno < _level_by_worker.get(attempt.worker, sys.maxsize):
+        return
+    if not isinstance(current, CurrentStep) and not attempt.is_new(attempt.branch_here()):
+        return
+    try:
+        message = record.getMessage()
+        if record.exc_info:
+            message += "\n" + logging.Formatter().formatException(record.exc_info)
+        elif record.exc_text:  # from a step process
+            message += "\n" + record.exc_text
+    except Exception:  # noqa: BLE001 - logging never raises into the code that logs
+        logging.Handler().handleError(record)
+        return
+    worker, step = attempt.worker, current.ref if isinstance(current, RunningStep) else None
+    worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
+
+
+def _wrap_while_needed(name: str, wrap: Callable[..., object], *args: object) -> None:
+    method = getattr(logging.Logger, name)
+    if _level_by_worker and name not in _wrapped:
+        _wrapped[name] = method, wrap(method, *args)
+        setattr(logging.Logger, name, _wrapped[name][1])
+    elif not _level_by_worker and method is _wrapped[name][1]:  # else a library has wrapped ours, which must stay
+        setattr(logging.Logger, name, _wrapped.pop(name)[0])
 
 
 def install(worker: Host, level: int) -> Callable[[], None]:
     """Capture standard logging into the logs of a worker's runs. Returns a function that undoes it."""
-    root, ours = logging.getLogger(), _ours()
-    before = ours[0].before if ours else root.level
-    handler, as_before = RunHandler(worker, level, before), _AsBefore(before)
-    others = [other for other in root.handlers if other not in ours] if level < before else []
-    for other in others:
-        other.addFilter(as_before)
-    log_context.add_worker(handler)
-    root.setLevel(min(root.level, level))
+
+    def apply() -> None:
+        own_logging.lowest_level = min(_level_by_worker.values(), default=sys.maxsize)
+        _wrap_while_needed("filter", _capturing)
+        _wrap_while_needed("isEnabledFor", own_logging.enabling, _run_here)
 
     def remove() -> None:
-        lowest = min(one.level for one in _ours())
-        log_context.remove_worker(handler)
-        for other in others:
-            other.removeFilter(as_before)
-        if root.level == lowest:  # else the program has set another one meanwhile
-            root.setLevel(min([before, *(one.level for one in _ours())]))
+        with _lock:
+            if _level_by_worker.pop(worker, None) is not None:
+                apply()
 
+    with _lock:
+        _level_by_worker[worker] = level
+        apply()
     return remove

@@ -40,6 +40,7 @@ class Environment(NamedTuple):
         directory: the working directory; None if it was deleted.
         log_levels: of the loggers that have one.
         log_disabled: the level of `logging.disable`.
+        own_logging: the lowest level that runs store, and the packages of the application.
         logs_warnings: as after `logging.captureWarnings`.
     """
 
@@ -49,6 +50,7 @@ class Environment(NamedTuple):
     argv: list[str]
     log_levels: dict[str, int]
     log_disabled: int
+    own_logging: tuple[int, set[str]]
     logs_warnings: bool
     django: DjangoSetup | None
 

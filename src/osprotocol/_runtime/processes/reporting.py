@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _compat, _limits
 from osprotocol._clock import monotonic_s
+from osprotocol._packages import application_packages
+from osprotocol._runtime import own_logging
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
@@ -170,6 +172,7 @@ class Forwarder(logging.Handler):
         self._events = events
         self._levels: tuple[dict[str, int], int] = {}, 0
         logging.getLogger().addHandler(self)
+        logging.Logger.isEnabledFor = own_logging.enabling(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
 
     def emit(self, record: logging.LogRecord) -> None:
         if self._events.is_forked:
@@ -195,6 +198,8 @@ class Forwarder(logging.Handler):
 
     def set_levels(self, environment: Environment, *, force: bool = False) -> None:
         """Let the loggers here create the records that the worker's loggers would."""
+        own_logging.lowest_level, packages = environment.own_logging
+        application_packages.update(packages)
         if environment.logs_warnings:
             logging.captureWarnings(True)
         levels = environment.log_levels, environment.log_disabled

@@ -13,6 +13,8 @@ from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from osprotocol._client.current import Target
+from osprotocol._packages import application_packages
+from osprotocol._runtime import own_logging
 from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
@@ -216,4 +218,5 @@ def _environment() -> Environment:
     path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
     levels[""] = root.level
     disabled, logs_warnings = root.manager.disable, getattr(warnings.showwarning, "__module__", "") == "logging"
-    return Environment(directory, dict(os.environ), path, argv, levels, disabled, logs_warnings, describe_django())
+    own = own_logging.lowest_level, set(application_packages)
+    return Environment(directory, dict(os.environ), path, argv, levels, disabled, own, logs_warnings, describe_django())
