@@ -48,5 +48,5 @@ def test_conformance_runs_lingering_and_parking() -> None:
     """Each sentence of the contract is checked twice on the embedded engine: in memory, and parked at every wait."""
     checked: Any = test_embedded.test_the_embedded_engine_keeps_the_sentence
     marks = {mark.args[0]: mark for mark in checked.pytestmark}
-    assert marks["always_park"].args[1] == [False, True]
+    assert marks["always_park"].args[1] == [pytest.param(False, marks=pytest.mark.slow), True]
     assert len(marks["scenario"].args[1]) == len(SCENARIOS) > 100
