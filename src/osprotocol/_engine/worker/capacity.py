@@ -15,6 +15,8 @@ from osprotocol.workflow import known_workflows
 
 _AHEAD_US = 250_000
 """A slot is fully booked with this much work. Quick tasks share one, so that many are claimed in one commit."""
+_FEW_SLOTS = 2
+"""With so few, commits on the event loop would cost each task a sync of its own."""
 _PATIENCE_S = 0.5
 """A run that has waited this long for a slot, or at most twice as long, may be released."""
 
@@ -81,6 +83,9 @@ class Capacity:
         if attempt.workflow._pool:
             name, took_us = attempt.workflow.name, self._host.clock.now() - started_at
             self._expected_us[name] = min(_AHEAD_US, max(took_us, self._expected_us.get(name, _AHEAD_US) * 7 // 8, 1))
+            slots = self.scarce.get(attempt.workflow._pool)
+            if slots is not None and slots.size <= _FEW_SLOTS and not slots.free:
+                self._host.writer.has_large = True  # commit off the loop, where the next task is about to begin
         else:
             self._on_room()
 
