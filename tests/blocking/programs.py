@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import os
+import signal
+import socket
 import subprocess
 import sys
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 from tests.patience import PATIENCE_S
@@ -27,6 +32,25 @@ def python(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str
 def check_program(mode: str, url: str) -> None:
     done = python("-W", "ignore::DeprecationWarning", "-m", "tests.blocking.program", mode, OSP_URL=url)
     assert (done.stdout.splitlines(), done.stderr, done.returncode) == (OUTPUT_BY_MODE[mode], "", 0)
+
+
+def check_uwsgi(url: str, *options: str) -> None:
+    """No thread of ours is left when uWSGI forks. Its workers start runs, and stay connected."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        command = [sys.executable, "-c", "import pyuwsgi; pyuwsgi.run()", "--processes=2", "--need-app", *options]
+        command += ["--http-socket", f"fd://{listener.fileno()}", "--module", "tests.blocking.uwsgi_app"]
+        address, variables = listener.getsockname(), os.environ | {"OSP_URL": url}
+        server = subprocess.Popen(
+            command, cwd=ROOT, env=variables, stdin=subprocess.DEVNULL, pass_fds=[listener.fileno()], process_group=0
+        )
+    try:
+        for _ in range(4):
+            with closing(HTTPConnection(*address, timeout=PATIENCE_S)) as connection:
+                connection.request("POST", "/")
+                assert json.load(connection.getresponse()) == [1, "pending", "pending", True]
+    finally:
+        os.killpg(server.pid, signal.SIGKILL)
+        server.wait()
 
 
 def check_django_suite(folder: Path, postgres: str = "") -> None:

@@ -14,7 +14,7 @@ from osprotocol import blocking
 from osprotocol._blocking.background import close_clients
 from osprotocol.errors import IdempotencyConflictError, StoreError, UncommittedRunError
 from tests.blocking.flows import doubled
-from tests.blocking.programs import check_program
+from tests.blocking.programs import check_program, check_uwsgi
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 
@@ -35,6 +35,10 @@ def wait_for_a_lock(server: Server) -> None:
 @pytest.mark.parametrize("gevent", ["never", "preloaded"])
 def test_it_works_under_forks_and_greenlets_and_lets_the_process_end(gevent: str, url: str) -> None:
     check_program(gevent, url)
+
+
+def test_it_works_under_uwsgi(url: str) -> None:
+    check_uwsgi(url, "--master", "--threads=2")
 
 
 def test_it_survives_a_failed_first_connection_and_a_restart(primary: Server, monkeypatch: pytest.MonkeyPatch) -> None:

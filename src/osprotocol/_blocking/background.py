@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import atexit
 import concurrent.futures.thread
+import sys
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,8 +19,9 @@ from osprotocol._blocking.forks import held_lock, unpatched
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
+from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
-from osprotocol._platform import at_fork
+from osprotocol._platform import after_any_fork, at_fork, notice_fork
 from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_MS, identity_of
 from osprotocol.client import Client
@@ -101,6 +103,7 @@ class Background:
 
     Attributes:
         thread: the identity of that thread, as `threading` tells it.
+        brief_calls: how many blocks of `leaving_nothing` use it.
     """
 
     def __init__(self) -> None:
@@ -110,6 +113,8 @@ class Background:
         self._unclosed: set[_Shared] = set()
         self._closing: set[asyncio.Task[None]] = set()
         self._errors = ErrorLog()
+        self.brief_calls = 0
+        self._is_ending, self._earlier_threads = False, set(sys._current_frames())
         ready, made = held_lock(), list[Any]()
         unpatched("start_new_thread")(self._work, (ready, made))
         ready.acquire()
@@ -126,9 +131,10 @@ class Background:
             return
         finally:
             ready.release()
-        while True:
+        while not self._is_ending:
             with suppress(SystemExit, KeyboardInterrupt):  # of a callback; the other callers need this loop
                 made[0].run_forever()
+        made[0].close()
 
     @asynccontextmanager
     async def client(self, target: Target) -> AsyncIterator[Client]:
@@ -184,6 +190,18 @@ class Background:
         self.loop.call_soon_threadsafe(lambda: self.loop.create_task(close_all()), context=Context())
         closed.acquire(timeout=_CLOSE_S)
 
+    def end_if_unused(self) -> bool:
+        """Close the clients and wait for the end of all their threads, unless a call or a stream needs them."""
+        if self.brief_calls or any(one.users for one in list(self._unclosed)):
+            return False
+        self.close()
+        self._is_ending = True
+        self.loop.call_soon_threadsafe(self.loop.stop)
+        until, never = monotonic_s() + _CLOSE_S, held_lock()
+        while not self._earlier_threads.issuperset(sys._current_frames()) and monotonic_s() < until:
+            never.acquire(timeout=0.001)
+        return True
+
     def pause(self) -> Any:
         """Stop the loop while it holds no lock of SQLite or of an import. Release the returned lock to resume it."""
         paused, resumed = held_lock(), held_lock()
@@ -213,6 +231,7 @@ def background() -> Background:
     """Return the background of this process, which the first call starts."""
     if current.before_connect is not None:
         current.before_connect()
+    notice_fork()
     if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
         with _starting:
             if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
@@ -220,8 +239,24 @@ def background() -> Background:
     return _backgrounds[-1]
 
 
+@contextmanager
+def leaving_nothing() -> Iterator[Background]:
+    """Use the background, and end it afterwards: a child could inherit the GIL from any thread that is left."""
+    with _starting:
+        own = background()
+        own.brief_calls += 1
+    try:
+        yield own
+    finally:
+        with _starting:
+            own.brief_calls -= 1
+            if own.end_if_unused():
+                _backgrounds.remove(own)
+
+
 def close_clients() -> None:
     """Close the connections of this process's blocking calls."""
+    notice_fork()
     for one in _backgrounds:
         one.close()
 
@@ -245,5 +280,6 @@ def _after_fork_in_child() -> None:
 
 
 # The last hook is called first. The modules imported above take locks before a fork, which the loop may still need.
-at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent, after_in_child=_after_fork_in_child)
+at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent)
+after_any_fork(_after_fork_in_child)
 atexit.register(close_clients)

@@ -5,15 +5,16 @@ from __future__ import annotations
 import os
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from contextvars import Context
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from osprotocol._blocking.background import background
+from osprotocol._blocking.background import background, leaving_nothing
 from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
 from osprotocol._blocking.forks import no_fork
 from osprotocol._client.current import Connected, Target, connected
+from osprotocol._platform import is_uwsgi_master
 from osprotocol.client import Client
 from osprotocol.connect import target_of
 from osprotocol.errors import BlockingCallError, EngineClosedError, ForkedProcessError
@@ -75,12 +76,12 @@ class OwnRoute(Route):
 
     def direct(self) -> Direct | None:
         reject_workflow_code()
-        return background().direct(self.target)
+        return None if is_uwsgi_master() else background().direct(self.target)
 
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
-        own = background()
-        reject_own_loop(own.thread, "the blocking client")
-        return Call(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
+        with leaving_nothing() if is_uwsgi_master() else nullcontext(background()) as own:
+            reject_own_loop(own.thread, "the blocking client")
+            return Call(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
 
 
 class ConnectedRoute(Route):

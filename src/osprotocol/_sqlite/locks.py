@@ -22,7 +22,7 @@ from typing import Final
 import apsw
 
 from osprotocol._clock import monotonic_s, stand_still
-from osprotocol._platform import at_fork
+from osprotocol._platform import after_any_fork, at_fork, notice_fork
 from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
 from osprotocol.errors import EngineError
 
@@ -209,6 +209,7 @@ _opening = threading.Lock()
 
 def hold_file(path: Path) -> FileLocks:
     """The locks of this process on a database that a store has just opened."""
+    notice_fork()
     with _opening:
         for file in [file for file, locks in _held.items() if locks.is_unused]:
             _held.pop(file).close()
@@ -238,7 +239,9 @@ def _forget_after_fork() -> None:
     for locks in _held.values():
         locks.close()
     _held.clear()
-    _opening.release()
+    if _opening.locked():
+        _opening.release()
 
 
-at_fork(before=_opening.acquire, after_in_parent=_opening.release, after_in_child=_forget_after_fork)
+at_fork(before=_opening.acquire, after_in_parent=_opening.release)
+after_any_fork(_forget_after_fork)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._platform import at_fork
+from osprotocol._platform import after_any_fork, notice_fork
 from osprotocol.errors import ForkedProcessError
 
 _forks = 0
@@ -13,7 +13,7 @@ def _forked() -> None:
     _forks += 1
 
 
-at_fork(after_in_child=_forked)
+after_any_fork(_forked)
 """Counting forks saves each check a system call for the process id."""
 
 
@@ -21,6 +21,7 @@ class ForkGuard:
     """Remembers the process that created it."""
 
     def __init__(self) -> None:
+        notice_fork()
         self._forks = _forks
 
     @property
