@@ -105,6 +105,8 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     limit_s = None if pyfuncitem.get_closest_marker("long") else TEST_LIMIT_S
 
     async def within_limit() -> None:
+        if os.environ.get("EAGER_TASKS"):
+            asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
         async with asyncio.timeout(limit_s):
             await test(**arguments)
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.start_labels import with_caller_labels
+from osprotocol._tasks import start_task
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.workflow import Workflow
@@ -72,7 +73,7 @@ class Run(Generic[R_co]):
         if self._execution is not None:
             return self._execution
         if self._starting is None:
-            self._starting = asyncio.ensure_future(self.start_alone())
+            self._starting = start_task(self.start_alone())
         try:
             return await asyncio.shield(self._starting)
         finally:

@@ -14,6 +14,7 @@ from typing import Any, Final, Generic, TypeVar
 from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
 from osprotocol._client.responder import current_prompt
+from osprotocol._tasks import start_task
 from osprotocol._tracing.contexts import given_context
 from osprotocol._tracing.provider import caller_context
 from osprotocol.engine import acting, callback_starters
@@ -112,7 +113,7 @@ class Call(Generic[T]):
 
     def _begin(self) -> None:
         if self._take_ticket():
-            self.task = self._loop.create_task(self._execute())
+            self.task = start_task(self._execute())
             self.task.add_done_callback(self._end)
 
     def _cancel(self) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._client.responder import Prompt, Responder, current_prompt
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.errors import RequestClosedError, RequestNotFoundError, StaleRequestError
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
@@ -47,7 +47,7 @@ class Attending:
 
     async def until(self, wait_for_end: Callable[[], Coroutine[Any, Any, RunStatus]]) -> RunStatus:
         """Ask until `wait_for_end` returns the final status of the run, and return that status."""
-        ended = asyncio.create_task(wait_for_end())
+        ended = start_task(wait_for_end())
         try:
             while not ended.done():
                 request = next((one for one in await self._open_requests() if _version(one) not in self._asked), None)
@@ -70,7 +70,7 @@ class Attending:
 
     async def _wait_for_update(self, *tasks: asyncio.Task[Any]) -> None:
         """Wait until the run changes or one of the tasks ends."""
-        update = asyncio.create_task(self._updates.get())
+        update = start_task(self._updates.get())
         try:
             await asyncio.wait((update, *tasks), return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -81,7 +81,7 @@ class Attending:
     async def _ask_while_open(self, request: Request, ended: asyncio.Task[RunStatus]) -> None:
         """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
         prompt, is_withdrawn = Prompt(), False
-        asking = asyncio.create_task(self._call(request, prompt))
+        asking = start_task(self._call(request, prompt))
         try:
             while not asking.done() and not is_withdrawn:
                 await self._wait_for_update(*({asking} if ended.done() else {asking, ended}))

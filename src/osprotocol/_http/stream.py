@@ -12,7 +12,7 @@ from pydantic_core import from_json
 
 from osprotocol._error_log import ErrorLog, describe
 from osprotocol._http.calls import Calls
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.errors import (
     EngineClosedError,
     NotPermittedError,
@@ -67,7 +67,7 @@ class Stream:
     def ensure(self) -> None:
         """Listen, now that somebody wants to."""
         if self._task is None or self._task.done():
-            self._task = asyncio.get_running_loop().create_task(self._listen(), name="osprotocol live stream")
+            self._task = start_task(self._listen(), name="osprotocol live stream")
 
     async def close(self) -> None:
         """Stop listening; no request is under way any more."""
@@ -108,7 +108,7 @@ class Stream:
             async with self._calls.stream("/events", headers) as messages:
                 self.is_open = self._resumes = True
                 self._on_open()
-                leaving = asyncio.create_task(self._leave_when_unwanted(scope.cancel))
+                leaving = start_task(self._leave_when_unwanted(scope.cancel))
                 try:
                     await self._read(messages)
                 finally:

@@ -12,7 +12,7 @@ from osprotocol._error_log import ErrorLog, describe
 from osprotocol._http.bodies import run_path
 from osprotocol._http.calls import Calls
 from osprotocol._http.updates import ReceivedUpdate, load
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.engine import Listener
 from osprotocol.errors import (
     EngineClosedError,
@@ -129,7 +129,7 @@ class Watches:
         watch = self._watch_by_run[run_id]
         watch.is_stale = True
         if watch.asking is None:
-            watch.asking = asyncio.get_running_loop().create_task(self._ask(run_id, watch))
+            watch.asking = start_task(self._ask(run_id, watch))
             self._tasks.add(watch.asking)
             watch.asking.add_done_callback(self._tasks.discard)
 

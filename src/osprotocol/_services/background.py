@@ -11,7 +11,7 @@ from osprotocol._clock import US_PER_S, monotonic_s
 from osprotocol._error_log import ErrorLog
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.errors import EngineClosedError
 
 T = TypeVar("T")
@@ -48,7 +48,7 @@ class BackgroundService(ABC):
 
     def start(self) -> None:
         """Start the loop."""
-        self._task = asyncio.create_task(self._loop())
+        self._task = start_task(self._loop())
 
     async def stop(self) -> None:
         """Cancel the loop and wait until it has ended."""

@@ -16,6 +16,7 @@ import uvicorn
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol._store.callback_urls import ADDRESS, SECRET
+from osprotocol._tasks import start_task
 from osprotocol.client import Client
 from osprotocol.errors import EngineError
 from osprotocol.server.app import create_app
@@ -156,9 +157,9 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
     for logger in counted:
         logger.addFilter(connections.log)
     server = _Server(config, connections)
-    running = asyncio.create_task(server.serve(sockets=[taken]))
+    running = start_task(server.serve(sockets=[taken]))
     try:
-        waiting = asyncio.create_task(server.ready.wait())
+        waiting = start_task(server.ready.wait())
         await asyncio.wait((waiting, running), return_when=asyncio.FIRST_COMPLETED)
         waiting.cancel()
         if running.done():

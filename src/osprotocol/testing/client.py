@@ -12,6 +12,7 @@ from typing import Any, Self
 
 from osprotocol import _compat, _limits
 from osprotocol._ids import Ids
+from osprotocol._tasks import start_task
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.engine import Engine
@@ -105,8 +106,8 @@ class VirtualClient(Client):
             awaited = Awaited(self.people)
             self._engine.notices.on_wait = awaited.add
             self._serving = [
-                asyncio.create_task(self.people.serve(self, self.clock)),
-                asyncio.create_task(awaited.watch()),
+                start_task(self.people.serve(self, self.clock)),
+                start_task(awaited.watch()),
             ]
         return self
 

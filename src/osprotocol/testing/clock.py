@@ -12,6 +12,7 @@ from typing import Protocol
 
 from osprotocol import _compat
 from osprotocol._clock import US_PER_MS, from_datetime, to_datetime
+from osprotocol._tasks import start_task
 from osprotocol.protocol._options import span_ms
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -104,7 +105,7 @@ class VirtualClock:
         self._watched.append(watched)
         self._engines += is_engine
         if self._autojump and self._jumper is None:
-            self._jumper = asyncio.get_running_loop().create_task(self._jump_when_calm())
+            self._jumper = start_task(self._jump_when_calm())
 
         def detach() -> None:
             self._watched.remove(watched)

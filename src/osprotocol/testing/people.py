@@ -10,6 +10,7 @@ from typing import Any, Literal, Self
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._clock import US_PER_MS
+from osprotocol._tasks import start_task
 from osprotocol.client import Client
 from osprotocol.engine import is_for
 from osprotocol.errors import OSProtocolError, RequestNotFoundError, RunNotFoundError
@@ -191,7 +192,7 @@ class People:
 
     def _answer_later(self, clock: VirtualClock, person: Person, line: _Line, request: Request) -> None:
         def begin() -> None:
-            task = asyncio.get_running_loop().create_task(self._answer(person, line, request))
+            task = start_task(self._answer(person, line, request))
             self._acting.add(task)
             task.add_done_callback(self._acting.discard)
 

@@ -8,6 +8,8 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any
 
+from osprotocol._tasks import start_task
+
 
 class Turns:
     """Takes over `run_in_executor` of the running loop, which sync steps, the async ORM and `to_thread` all use.
@@ -79,7 +81,7 @@ class Turns:
             finally:
                 self.thread = None
 
-        task = self._loop.create_task(self._in_turn(executor, call))
+        task = start_task(self._in_turn(executor, call))
         self._calls.add(task)
         task.add_done_callback(self._calls.discard)
         return task

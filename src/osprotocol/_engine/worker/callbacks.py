@@ -25,6 +25,7 @@ from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._tasks import start_task
 from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
@@ -158,8 +159,7 @@ class Callbacks:
     def _put(self, run_id: str, call: Callable[[], Awaitable[Any]]) -> None:
         self._queues.setdefault(run_id, deque()).append(call)
         if run_id not in self._runners:
-            loop = asyncio.get_running_loop()
-            self._runners[run_id] = loop.create_task(self._run(run_id), context=self._tasks.variables.copy())
+            self._runners[run_id] = start_task(self._run(run_id), context=self._tasks.variables.copy())
 
     async def settled(self, run_id: str) -> None:
         """Wait until all queued callbacks of a run have been called."""

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 
 from osprotocol._definition import lifespans
 from osprotocol._error_log import ErrorLog
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 
 
 class Lifespans:
@@ -21,7 +21,7 @@ class Lifespans:
         """Enter every lifespan. If one fails, leave those before it, and raise its error."""
         if lifespans.factory_by_name:
             entered = asyncio.get_running_loop().create_future()
-            self._task = asyncio.create_task(self._hold(entered))
+            self._task = start_task(self._hold(entered))
             try:
                 await entered
             except asyncio.CancelledError:

@@ -9,6 +9,7 @@ from typing import Any
 
 from osprotocol._error_log import ErrorLog
 from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._tasks import start_task
 from osprotocol.engine import for_nobody
 
 
@@ -22,14 +23,13 @@ class BackgroundTasks:
 
     def __init__(self, errors: ErrorLog) -> None:
         self._errors = errors
-        self._loop = asyncio.get_running_loop()
         self.variables = for_nobody()
         self.variables.run(executing_attempt.set, None)
         self.pending: set[asyncio.Task[Any]] = set()
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Run a coroutine as a task, outside any workflow's code."""
-        task = self._loop.create_task(coroutine, context=self.detached_variables())
+        task = start_task(coroutine, context=self.detached_variables())
         self.pending.add(task)
         task.add_done_callback(self._on_done)
 

@@ -36,6 +36,7 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay import ANSWERS, CANCEL, CLEANUP, PAUSES, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
+from osprotocol._tasks import start_task
 from osprotocol.errors import (
     CorruptDatabaseError,
     StoreError,
@@ -172,7 +173,7 @@ class Attempt:
         """Start a branch whose operations have positions that begin with `prefix`."""
         branch = Branch(prefix, parent, group)
         self.runnable += 1
-        task = branch.task = self.loop.create_task(self._execute(coroutine, branch))
+        task = branch.task = start_task(self._execute(coroutine, branch))
         self.branches[task] = branch
         return branch
 

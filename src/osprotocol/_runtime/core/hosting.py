@@ -29,6 +29,7 @@ from osprotocol._runtime.core.renumbering import Renumbered, Swaps
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
+from osprotocol._tasks import start_task
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running
 
@@ -89,7 +90,7 @@ class Hosted:
         context.run(hosting.set, self)
         context.run(lineage.set, self.numbering.root)
         context.run(subject_of_next.set, None)
-        self._task = task = self.attempt.loop.create_task(coroutine, context=context)
+        self._task = task = start_task(coroutine, context=context)
         task.add_done_callback(self._wake)
         self.tasks.add(task)
         if self._outer is not None:

@@ -22,6 +22,7 @@ from osprotocol._runtime.core.awaitables import ContextOperation, hosting
 from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.watchers import on_library_task
+from osprotocol._tasks import is_eager
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running
@@ -109,14 +110,18 @@ lineage: ContextVar[Lineage | None] = ContextVar("osprotocol_lineage", default=N
 
 
 class _TaskFactory:
-    """Sets the lineage of new tasks, and leaves their creation to the previous factory."""
+    """Sets the lineage of new tasks, and leaves their creation to the previous factory.
+
+    Hosted tasks never begin eagerly, so that they call their operations in the same order in every worker.
+    """
 
     def __init__(self, previous: Any) -> None:
         self.previous = previous
         self.users = 0
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self.previous, name)  # anyio looks for the code of the eager factory
+        # anyio bypasses a factory that has the code of the eager one.
+        return getattr(None if _is_hosted() else self.previous, name)
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
         hosted, parent = hosting.get(), lineage.get()
@@ -139,9 +144,13 @@ class _TaskFactory:
             lineage.reset(token)
 
     def _task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
-        if self.previous is None:
+        if self.previous is None or (_is_hosted() and is_eager(loop)):
             return asyncio.Task(coroutine, loop=loop, **options)
         return self.previous(loop, coroutine, **options)
+
+
+def _is_hosted() -> bool:
+    return hosting.get() is not None and isinstance(running.get(), OwnCode)
 
 
 def _is_users_task(scope: Scope, frame: FrameType | None) -> bool:

@@ -18,7 +18,7 @@ from osprotocol._services.notifications.recipients import Destination, OpenReque
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol._values.json import encode
 
 Send = Callable[[Digest], Awaitable[str | None]]
@@ -97,7 +97,7 @@ class NotificationDispatcher(BackgroundService):
             work = await self._scan(self._find_work)
         for destination in work.due:
             if destination.id not in self._task_by_address:
-                task = self._task_by_address[destination.id] = asyncio.create_task(self._deliver(destination))
+                task = self._task_by_address[destination.id] = start_task(self._deliver(destination))
                 task.add_done_callback(partial(self._on_finished, destination.id))
         return work.due_at
 

@@ -16,7 +16,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
 from osprotocol._clock import monotonic_s
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.run import RunStatus
@@ -51,7 +51,7 @@ class KeptAlive(Response):
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Make it and send it."""
-        making = asyncio.create_task(self._make())
+        making = start_task(self._make())
         try:
             await asyncio.wait((making,), timeout=self._silence_s)
             if making.done():
@@ -133,7 +133,7 @@ class TaskStream(StreamingResponse):
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Send until one of both sides is done."""
-        readers = [asyncio.create_task(one) for one in (self._read_parts(), self._read_events())]
+        readers = [start_task(one) for one in (self._read_parts(), self._read_events())]
         try:
             await super().__call__(scope, receive, send)
         finally:

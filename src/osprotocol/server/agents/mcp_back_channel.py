@@ -20,7 +20,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._encodings import as_utf8
 from osprotocol._ids import Ids
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol._values.parsing import parse
 from osprotocol.errors import NotSignedInError, TooManyRequestsError, UsageError
 from osprotocol.server.auth.authenticator import authenticator_of
@@ -128,7 +128,7 @@ class BackChannel:
         try:
             named = {**params, "elicitationId": key} if params["mode"] == "url" else params
             await self._send_event(id=question, method="elicitation/create", params=named)
-            watchers += map(asyncio.create_task, (self._while_asked(here, subscription, is_asked), self._until_gone()))
+            watchers += map(start_task, (self._while_asked(here, subscription, is_asked), self._until_gone()))
             await asyncio.wait((answer, *watchers), timeout=_ANSWER_S, return_when=asyncio.FIRST_COMPLETED)
             if answer.done():
                 return answer.result()

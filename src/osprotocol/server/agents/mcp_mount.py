@@ -13,7 +13,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from osprotocol._extras import has_extra, require_extra
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.server.agents.gateway import ServerGateway
 from osprotocol.server.agents.mcp_back_channel import BackChannels
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -45,7 +45,7 @@ class McpMount:
     def preload(self) -> None:
         """Import the SDK shortly, if it is installed, so that the first client does not wait for the import."""
         if has_extra("mcp"):
-            self._preload_task = asyncio.create_task(_preload())
+            self._preload_task = start_task(_preload())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle a request of an authenticated client."""
@@ -54,7 +54,7 @@ class McpMount:
     async def _forward(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self._manager is None or (self._manager.done() and self._manager.exception() is not None):
             self._manager = asyncio.get_running_loop().create_future()
-            self._serve_task = asyncio.create_task(self._serve(self._manager))
+            self._serve_task = start_task(self._serve(self._manager))
         await (await asyncio.shield(self._manager)).handle_request(scope, receive, send)
 
     async def _serve(self, manager: asyncio.Future[StreamableHTTPSessionManager]) -> None:

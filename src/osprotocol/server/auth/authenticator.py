@@ -12,6 +12,7 @@ from fastapi import Request
 from osprotocol._clock import Clock
 from osprotocol._ids import Ids
 from osprotocol._services.accounts.users import RIGHTS_VERSION
+from osprotocol._tasks import start_task
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import NotSignedInError, OSProtocolError
 from osprotocol.server.auth import csrf
@@ -113,7 +114,7 @@ class Authenticator:
         async def is_unchanged() -> bool:
             nonlocal checked_version
             if self._version_read is None:
-                self._version_read = asyncio.create_task(self._read_version())
+                self._version_read = start_task(self._read_version())
             version = await asyncio.shield(self._version_read)
             if version != checked_version:
                 with suppress(OSProtocolError):  # as in `wait_for_rights_change`

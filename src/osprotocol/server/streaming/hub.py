@@ -14,6 +14,7 @@ from typing import TypeVar, cast
 
 from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
+from osprotocol._tasks import start_task
 from osprotocol.engine import Engine
 from osprotocol.errors import EngineClosedError, RunNotFoundError, StoreError, TooManyRequestsError
 from osprotocol.protocol.events import Event
@@ -113,7 +114,7 @@ class Hub:
             subscription.finish()
         elif self._reader_task is None:
             self._head = head
-            self._reader_task = asyncio.create_task(self._read_loop())
+            self._reader_task = start_task(self._read_loop())
         return subscription
 
     def unsubscribe(self, subscription: Subscription) -> None:

@@ -15,7 +15,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from osprotocol._clock import monotonic_s
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.engine import Engine
 from osprotocol.errors import OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
@@ -97,7 +97,7 @@ class EventStream(Response):
             self._rights_change(),
             self._subscription.finished.wait(),
         )
-        tasks = sending, disconnected, rights_changed, _ = [asyncio.create_task(one) for one in coroutines]
+        tasks = sending, disconnected, rights_changed, _ = [start_task(one) for one in coroutines]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             self._subscription.finish()
@@ -116,7 +116,7 @@ class EventStream(Response):
         await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
         await send({"type": "http.response.body", "body": _PREAMBLE, "more_body": True})
         if self._run_id is not None:
-            self._parts_task = asyncio.create_task(self._send_parts(self._run_id, send))
+            self._parts_task = start_task(self._send_parts(self._run_id, send))
         try:
             async for chunk in self._chunks():
                 await self._send(send, chunk)

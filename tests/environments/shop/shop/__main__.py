@@ -59,6 +59,7 @@ async def problem_of(client, id, name, body, value):
 
 
 async def finish(runs):
+    asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
     async with asyncio.timeout(_PATIENCE_S), osprotocol.connect("runs.db", durability="off") as client:
         return [f"{run['name']} {problem}" for run in runs if (problem := await problem_of(client, **run))]
 

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from osprotocol._error_log import ErrorLog
-from osprotocol._tasks import cancel_all
+from osprotocol._tasks import cancel_all, start_task
 from osprotocol.server.channels.slack.api import Slack
 from osprotocol.server.channels.slack.interactions import InteractionHandler
 from osprotocol.server.channels.slack.message_sync import MessageSync
@@ -78,7 +78,7 @@ class Socket:
             with self._errors.guard("cannot handle a click in Slack"):
                 await self._handle(payload)
 
-        task = asyncio.create_task(handle())
+        task = start_task(handle())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
@@ -103,7 +103,7 @@ async def voting_in_slack(app_state: AppState, sync: MessageSync | None, address
         yield
         return
     connection = Socket(sync.slack, InteractionHandler(sync, app_state, address).handle)
-    connecting = asyncio.create_task(connection.keep_open())
+    connecting = start_task(connection.keep_open())
     try:
         async with sync:
             yield
