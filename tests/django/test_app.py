@@ -134,3 +134,7 @@ def test_plain_osp_without_settings_says_what_to_do(tmp_path):
     command = [sys.executable, *OSP, "worker", "tests.django.store.workflows"]
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=PATIENCE_S)
     assert (done.returncode, "Django is not set up; set DJANGO_SETTINGS_MODULE" in done.stderr) == (2, True)
+
+
+def test_concurrent_tasks_on_sqlite_get_a_warning(facts):
+    assert facts["sqlite"] == [["osprotocol.W002"], []]

@@ -62,8 +62,16 @@ def test_only_the_whole_id_of_a_task_finds_a_result(facts):
     assert facts["mismatch"].startswith("TaskResultMismatch")
 
 
-def test_a_priority_is_rejected(facts):
-    assert "does not support setting priority" in facts["priority"]
+def test_a_higher_priority_goes_first(facts):
+    assert facts["priority"] == [100, 1, 0, -1, -100]
+
+
+def test_the_current_step_has_the_name_and_the_arguments_of_the_task(facts):
+    assert facts["itself"] == ["tests.django.store.tasks.itself", {"a": 1, "b": 2}]
+
+
+def test_a_task_of_the_backport_has_its_signals_classes_and_errors(tmp_path):
+    assert facts_of("backport", tmp_path) == {"signals": 3, "classes": True, "caught": True}
 
 
 def test_an_argument_that_is_not_json_is_rejected_as_by_django(facts):

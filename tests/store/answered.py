@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol import Context, connect, task, workflow
+from osprotocol import Context, RunOptions, connect, task, workflow
 from osprotocol.connect import connect_hooked
 from tests.services.opening import engine_of
 
@@ -29,7 +29,9 @@ async def check_answered_runs_go_before_newer_ones(url: Any) -> None:
                 async for event in run.events():
                     if event.type == "run.parked":
                         break
-        last = await client.start(newer, "newer")
+        began_at = engine_of(client).clock.now()
+        last = await client.start(newer.with_options(RunOptions(head_start_ms=-3_600_000)), "patient")
+        await client.start(newer, "newer")
         await client.start(newer.with_options(head_start=3_600), "urgent")
         engine = engine_of(client)
         answered_at = engine.clock.now()
@@ -37,6 +39,7 @@ async def check_answered_runs_go_before_newer_ones(url: Any) -> None:
         await runs[1].send("go")
         ready = await engine.readers.read(lambda reader: reader.rows("ready_by_workflow"))
         assert {name: since for name, _, since in ready}[answered.name] >= answered_at
+        assert min(since for _, _, since in ready) >= began_at  # a head start is no waiting time
         async with connect(url, concurrency=1):
             await last.result
-    assert order == ["urgent", "vote", "message", "newer"]
+    assert order == ["urgent", "vote", "message", "newer", "patient"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import cProfile
 import inspect
 import itertools
 import logging
@@ -11,6 +12,7 @@ import os
 import random
 import re
 import secrets
+import sys
 import threading
 import time
 import uuid
@@ -552,3 +554,14 @@ async def test_frames_with_nan_are_compared_by_content() -> None:
 
     assert (await testing.verify(same)).shape == (2, 1)
     assert "the result of varying is a DataFrame" in await problem_of(varying)
+
+
+async def test_it_works_under_cprofile_and_leaves_that_on() -> None:
+    @workflow(name="verify.profiled")
+    async def profiled(ctx: Context) -> int:
+        return 7
+
+    with cProfile.Profile():
+        before = sys.getprofile()
+        assert await testing.verify(profiled) == 7
+        assert sys.getprofile() is before

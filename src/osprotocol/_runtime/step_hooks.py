@@ -84,4 +84,5 @@ def named_arguments(function: Callable[..., Any], args: tuple[Any, ...], kwargs:
     except (TypeError, ValueError):  # a decorator changes them, or the function has no signature
         return {str(number): value for number, value in enumerate(args, 1)} | kwargs
     bound.apply_defaults()
-    return dict(bound.arguments)
+    unpack = getattr(function, "__osp_arguments__", dict)  # a Django task's step takes them as a list and a dict
+    return unpack(**bound.arguments)

@@ -93,7 +93,7 @@ def _copy(database: Path, copy: Path) -> None:
 async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     workflow = known_workflows().get(state.workflow)
     if workflow is None:
-        advice = f"if you renamed the function, add @workflow(name={state.workflow!r})"
+        advice = f"if you renamed the function, write @workflow(name={state.workflow!r}) or @task(name=...)"
         return ReplayResult(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]

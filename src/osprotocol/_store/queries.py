@@ -23,7 +23,7 @@ _MAY_EXPIRE = "/* indexed */ (expires_at IS NOT NULL) AND started_at IS NULL AND
 _IS_KEPT = "/* indexed */ (keep_us IS NOT NULL) AND ended_at IS NOT NULL AND ended_at + keep_us > 0"
 _IS_READY = "{place} IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
-_READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at - head_start ELSE ready_at END"
+_READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at ELSE ready_at + head_start END"
 """The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter

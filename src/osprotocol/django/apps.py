@@ -13,7 +13,14 @@ from django.utils.module_loading import autodiscover_modules
 
 from osprotocol._runtime import django_connections
 from osprotocol.django import transactions
-from osprotocol.django.settings import CHECK_TAG, apply_setting, apply_settings, check_deployment, check_settings
+from osprotocol.django.settings import (
+    CHECK_TAG,
+    _check_sqlite,
+    apply_setting,
+    apply_settings,
+    check_deployment,
+    check_settings,
+)
 
 _COMMANDS_THAT_CHECK = (["check"], ["osp"])
 
@@ -33,6 +40,7 @@ class OSProtocolConfig(AppConfig):
         """
         checks.register(check_settings, CHECK_TAG)
         checks.register(check_deployment, CHECK_TAG, deploy=True)
+        checks.register(_check_sqlite)  # without the tag: of our commands, only workers print it
         errors = [error.msg for error in check_settings() if not error.is_silenced()]
         if errors:
             if sys.argv[1:2] in _COMMANDS_THAT_CHECK and "django.core.management" in sys.modules:

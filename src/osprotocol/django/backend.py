@@ -7,7 +7,7 @@ import json
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, cast
 
 from asgiref.sync import sync_to_async
@@ -20,9 +20,11 @@ import osprotocol
 from osprotocol._clock import to_datetime
 from osprotocol._definition.queues import queue_name
 from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
 from osprotocol.context import current_step
 from osprotocol.django import task_results, tasks_api
+from osprotocol.django._task_packages import imported, package_of_task, signals_of
 from osprotocol.django.transactions import open_blocks
 from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import RunStatus
@@ -31,6 +33,8 @@ from osprotocol.workflow import Workflow, find_workflow
 
 _BACKEND_LABEL = "task-backend"
 _QUEUE_LABEL = "task-queue"
+_PRIORITY_LABEL = "task-priority"
+_HEAD_START_PER_PRIORITY_MS = 3_600_000
 _SETTINGS = ("BACKEND", "QUEUES", "OPTIONS")
 
 _task_by_workflow: dict[str, Any] = {}
@@ -46,7 +50,7 @@ class Backend(tasks_api.BaseTaskBackend):
     supports_defer = True
     supports_async_task = True
     supports_get_result = True
-    supports_priority = False
+    supports_priority = True
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         where = f"TASKS[{alias!r}]"
@@ -63,9 +67,20 @@ class Backend(tasks_api.BaseTaskBackend):
         except OSProtocolError as error:
             raise ImproperlyConfigured(f"{where}['QUEUES']: {error}") from None
 
+    @cached_property
+    def _package(self) -> Any:
+        """The package that has loaded this backend."""
+        loaders = (one for one in imported() if self in one.task_backends.all(initialized_only=True))
+        return next(loaders, sys.modules[tasks_api.base.__package__])
+
+    @cached_property
+    def task_class(self) -> Any:
+        """What ``@task`` creates."""
+        return self._package.base.Task
+
     def validate_task(self, task: Any) -> None:
         """Check a task, and define its workflows. Django calls this for ``@task`` and for ``using()``."""
-        super().validate_task(task)
+        package_of_task(task).backends.base.BaseTaskBackend.validate_task(self, task)
         self._workflow_of(task)
 
     def define(self, declared: Any) -> str:
@@ -85,7 +100,7 @@ class Backend(tasks_api.BaseTaskBackend):
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
         """Start the task's run. In ``atomic()``, it starts with the commit."""
-        super().validate_task(task)
+        self.validate_task(task)
         workflow, start_at = self._workflow_of(task), task.run_after
         if start_at is not None and timezone.is_naive(start_at):
             start_at = timezone.make_aware(start_at, timezone.get_default_timezone())
@@ -96,12 +111,16 @@ class Backend(tasks_api.BaseTaskBackend):
         if task.queue_name != workflow.queue:
             labels = {**workflow.run_options.labels, _QUEUE_LABEL: task.queue_name}
             workflow = workflow.with_options(queue=task.queue_name, labels=labels)
+        if task.priority:
+            labels = {**workflow.run_options.labels, _PRIORITY_LABEL: str(int(task.priority))}
+            options = replace(workflow.run_options, head_start_ms=int(task.priority) * _HEAD_START_PER_PRIORITY_MS)
+            workflow = workflow.with_options(options, labels=labels)
         args, kwargs = _as_json(args), _as_json(kwargs)
         run = osprotocol.blocking().start(workflow, args, kwargs)
         result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
         for connection in filter(open_blocks, connections.all(initialized_only=True)):
             connection.on_commit(_Uncommitted(result))
-        tasks_api.signals.task_enqueued.send(type(self), task_result=result)
+        signals_of(task).task_enqueued.send(type(self), task_result=result)
         return result
 
     def get_result(self, result_id: str) -> Any:
@@ -110,7 +129,7 @@ class Backend(tasks_api.BaseTaskBackend):
         Raises:
             TaskResultDoesNotExist: there is no such run, or it is not one of a task that this process has imported.
         """
-        missing = tasks_api.exceptions.TaskResultDoesNotExist
+        missing = self._package.exceptions.TaskResultDoesNotExist
         try:
             run = osprotocol.blocking().get(str(result_id))
         except (RunNotFoundError, AmbiguousRunIdError):
@@ -152,8 +171,8 @@ class _Uncommitted:
 
 def _declared(task: Any) -> Any:
     """Return a task as its decorator made it, before any ``using()``."""
-    found = getattr(sys.modules.get(task.func.__module__), task.func.__name__, None)
-    if isinstance(found, tasks_api.base.Task) and found.func is task.func:
+    found: Any = getattr(sys.modules.get(task.func.__module__), task.func.__name__, None)
+    if package_of_task(found) and found.func is task.func:
         return found
     # It is being defined, or has another name than its function: then the first that we saw counts.
     return next((one for one in _task_by_workflow.values() if one.func is task.func), task)
@@ -163,9 +182,8 @@ def _task_of(workflow: str, labels: dict[str, str]) -> Any:
     """Return the task as it was enqueued."""
     declared = _task_by_workflow[workflow]
     backend = labels.get(_BACKEND_LABEL, declared.backend)
-    return replace(
-        declared, queue_name=labels.get(_QUEUE_LABEL, find_workflow(workflow).queue), backend=backend, priority=0
-    )
+    queue = labels.get(_QUEUE_LABEL, find_workflow(workflow).queue)
+    return replace(declared, queue_name=queue, backend=backend, priority=int(labels.get(_PRIORITY_LABEL, 0)))
 
 
 def _define_workflow(name: str, declared: Any, queue: str) -> None:
@@ -192,6 +210,8 @@ def _define_workflow(name: str, declared: Any, queue: str) -> None:
     function: Any = execute_async if inspect.iscoroutinefunction(declared.func) else execute
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
         setattr(function, attribute, getattr(declared.func, attribute))
+    called = partial(declared.func, None) if declared.takes_context else declared.func
+    function.__osp_arguments__ = partial(named_arguments, called)
     define_task(name=name, queue=queue, raises=(Exception,))(function)
     _task_by_workflow[name] = declared
 
@@ -214,9 +234,9 @@ class _Call:
         else:
             result = task.get_backend().get_result(state.id)
         self._result = result
-        context = [tasks_api.base.TaskContext(task_result=result)] if task.takes_context else []
+        context = [package_of_task(task).TaskContext(task_result=result)] if task.takes_context else []
         self.function = partial(task.func, *context, *args, **kwargs)
-        tasks_api.signals.task_started.send(self._sender, task_result=result)
+        signals_of(task).task_started.send(self._sender, task_result=result)
 
     def succeed(self, value: Any) -> None:
         task_results.mark_successful(self._result, value, to_datetime(self._clock.now()))
@@ -228,7 +248,7 @@ class _Call:
 
     def _finish(self) -> None:
         # Django logs a receiver's exception, which must not change the outcome of a task that has had its effect.
-        tasks_api.signals.task_finished.send_robust(self._sender, task_result=self._result)
+        signals_of(self._result.task).task_finished.send_robust(self._sender, task_result=self._result)
 
 
 def define_imported_tasks() -> None:
@@ -237,5 +257,5 @@ def define_imported_tasks() -> None:
     members = [member for module in modules if module is not None for member in vars(module).values()]
     for backend in (tasks_api.backends[alias] for alias in tasks_api.backends):
         for member in members if isinstance(backend, Backend) else ():
-            if issubclass(type(member), tasks_api.base.Task):
+            if package_of_task(member):
                 backend.define(_declared(member))

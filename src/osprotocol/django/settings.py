@@ -59,6 +59,18 @@ def check_deployment(**_: Any) -> list[checks.CheckMessage]:
     return [checks.Warning("The database of the runs depends on the working directory.", hint, id="osprotocol.W001")]
 
 
+def _check_sqlite(**_: Any) -> list[checks.CheckMessage]:
+    """Warn if tasks can collide in SQLite: a transaction that has read fails at once if another one writes."""
+    hint = "Set OSP_THREADS = 1. Or set 'transaction_mode': 'IMMEDIATE' in its OPTIONS, if tasks may run concurrently."
+    return [
+        checks.Warning(f"Concurrent tasks can fail with 'database is locked' in {alias!r}.", hint, id="osprotocol.W002")
+        for alias, database in settings.DATABASES.items()
+        if database.get("ENGINE", "").endswith(("sqlite3", "spatialite"))
+        and str(database.get("OPTIONS", {}).get("transaction_mode")).upper() not in ("IMMEDIATE", "EXCLUSIVE")
+        and getattr(settings, "OSP_THREADS", None) is None
+    ]
+
+
 def _unknown_names() -> Iterator[str]:
     for name in dir(settings):
         is_swapped = sorted(name) == sorted("OSP_URL") and not hasattr(settings, "OSP_URL")

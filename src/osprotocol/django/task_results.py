@@ -12,6 +12,7 @@ from django.utils import timezone
 
 from osprotocol._values.tagged.data import name_of, subclass_named
 from osprotocol.django import tasks_api
+from osprotocol.django._task_packages import package_of_task
 from osprotocol.errors import RunCancelledError, RunFailedError
 from osprotocol.protocol.events import Event
 from osprotocol.protocol.run import RunStatus
@@ -40,10 +41,11 @@ class StoredError(tasks_api.TaskError):
 
 def new_result(task: Any, id: str, args: Sequence[Any], kwargs: dict[str, Any], enqueued_at: datetime) -> Any:
     """Return the result of a task that has not started."""
-    return tasks_api.base.TaskResult(
+    package = package_of_task(task)
+    return package.TaskResult(
         task=task,
         id=id,
-        status=Status.READY,
+        status=package.TaskResultStatus.READY,
         enqueued_at=_as_django(enqueued_at),
         started_at=None,
         last_attempted_at=None,
@@ -110,6 +112,7 @@ def _as_django(moment: datetime | None) -> datetime | None:
     return timezone.make_naive(moment, timezone.get_default_timezone())
 
 
-def _set(result: Any, **values: Any) -> None:
+def _set(result: Any, status: str, **values: Any) -> None:
+    values["status"] = type(result.status)(status)  # that of its package
     for name, value in values.items():
         object.__setattr__(result, name, value)  # it is frozen; Django's own backends do the same

@@ -22,5 +22,5 @@ exceptions: Any = import_module(f"{_package}.exceptions")
 backends: Mapping[str, Any] = import_module(_package).task_backends
 BaseTaskBackend: Any = import_module(f"{_package}.backends.base").BaseTaskBackend
 TaskError: Any = base.TaskError
-InvalidTask: type[Exception] = exceptions.InvalidTaskError if _is_backport else exceptions.InvalidTask
+InvalidTask: type[Exception] = getattr(exceptions, "InvalidTask", None) or exceptions.InvalidTaskError
 normalize_json: Any = import_module("django_tasks.utils" if _is_backport else "django.utils.json").normalize_json

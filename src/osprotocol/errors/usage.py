@@ -341,7 +341,10 @@ class MissingExtraError(UsageError, ImportError):
 
     code = "missing-extra"
     http_status = 501
-    _text = "{what} needs {module}, which is not installed; in a checkout of osprotocol, run: pip install '.[{extra}]'"
+    _text = (
+        "{what} needs {module}, which is not installed; add the extra [{extra}] to your osprotocol requirement, "
+        "or run pip install '.[{extra}]' with the path of its wheel or source for the dot"
+    )
 
     def __init__(self, what: str, extra: str, module: str) -> None:
         super().__init__(what, extra, module)

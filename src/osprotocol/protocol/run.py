@@ -110,7 +110,7 @@ class RunOptions(Options):
         start_at: when the run starts: a datetime with a time zone, or a timedelta from now.
         limit: a concurrency limit, a rate limit, or both.
         head_start_ms: milliseconds, or a timedelta. Under a limit, the run is queued as if it had waited that much
-            longer.
+            longer. A negative one lets others pass.
         budget: what the run may spend before it asks a person.
         connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
             created in the connection's current transaction, and exists once you commit.
@@ -134,7 +134,7 @@ class RunOptions(Options):
     )
     start_at: datetime | timedelta | None = None
     limit: Limit | None = None
-    head_start_ms: int = field(default=0, metadata=DURATION)
+    head_start_ms: int = field(default=0, metadata=DURATION | {"ge": -_limits.DURATION_MS})
     budget: Budget | None = None
     connection: Connection | None = field(default=None, metadata=FUNCTION)
     by: str | tuple[str, ...] | None = None
@@ -175,7 +175,7 @@ class RunOptions(Options):
             idempotency_key=str(idempotency_key) if _is_uuid(idempotency_key) else idempotency_key,
             start_at=start_at,
             limit=limit,
-            head_start_ms=duration_ms(head_start_ms, "RunOptions.head_start_ms"),
+            head_start_ms=duration_ms(head_start_ms, "RunOptions.head_start_ms", least=-_limits.DURATION_MS),
             budget=budget,
             connection=connection,
             by=tuple(by) if isinstance(by, list) else by,

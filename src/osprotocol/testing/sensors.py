@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import cProfile
 import io
 import os
 import random
@@ -63,7 +64,10 @@ def sensing() -> Iterator[list[str]]:
     finally:
         _thread.blocks -= 1
         if not _thread.blocks:
-            sys.setprofile(_thread.before)
+            if isinstance(_thread.before, cProfile.Profile):  # before Python 3.12; it cannot be called
+                _thread.before.enable()
+            else:
+                sys.setprofile(_thread.before)
         _found.reset(token)
 
 

@@ -102,7 +102,6 @@ def without_a_worker():
     ids = ["", "nonsense", "a/b ü", early.id[:-1], runs.start(greet, "Ann").id]
     facts["unknown"] = [error_of(tasks.add.get_result, one) for one in ids]
     facts["mismatch"] = error_of(tasks.echo.get_result, early.id)
-    facts["priority"] = error_of(tasks.add.using, priority=5)
     facts["not json"] = error_of(tasks.add.enqueue, {1})
     error = StoredError(exception_class_path="this.Error", traceback="")
     facts["stored path"] = [error_of(getattr, error, "exception_class"), "this" in sys.modules]
@@ -129,6 +128,14 @@ async def with_two_workers():
         facts["interrupted"] += [result.return_value, len(set(result.worker_ids))]
 
 
+async def by_priority():
+    results = [await tasks.add.using(priority=one).aenqueue(1) for one in (-100, -1, 0, 1, 100)]
+    async with osprotocol.connect(concurrency=1):
+        results = [await asyncio.to_thread(finished, one) for one in results]
+        facts["itself"] = (await asyncio.to_thread(finished, await tasks.itself.aenqueue(1))).return_value
+    facts["priority"] = [one.task.priority for one in sorted(results, key=lambda one: one.started_at)]
+
+
 async def with_a_worker():
     async with osprotocol.connect(queues=["default", "mail"]) as client:
         await asyncio.to_thread(compare)
@@ -145,4 +152,5 @@ early = tasks.add.enqueue(20, 22)
 without_a_worker()
 asyncio.run(with_a_worker())
 asyncio.run(with_two_workers())
+asyncio.run(by_priority())
 sys.stdout.write(json.dumps(facts))

@@ -30,7 +30,13 @@ def problems(deploy=False, **changed):
         return [one.msg for one in checks.run_checks(tags=["osprotocol"], include_deployment_checks=deploy)]
 
 
+def check_ids(**changed):
+    with override_settings(**changed):
+        return [one.id for one in checks.run_checks()]
+
+
 facts = {
+    "sqlite": [check_ids(), check_ids(OSP_THREADS=1)],
     "run": osp("run", "greet", "Ann"),
     "run task": osp("run", "tests.django.store.tasks.add", '{"args": [1, 2]}'),
     "run file": osp("run", f"{Path(__file__).parent / 'workflows.py'}:greet", "Bo"),

@@ -3,6 +3,8 @@ from importlib import import_module
 
 from django.conf import settings
 
+from osprotocol import current_step
+
 api = import_module(settings.TASKS_PACKAGE)
 
 
@@ -77,3 +79,8 @@ def send():
 @api.task(backend="immediate")
 def elsewhere():
     return "moved"
+
+
+@api.task(takes_context=True)
+def itself(context, a, b=2):
+    return current_step().name, current_step().arguments

@@ -173,7 +173,7 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
         return describe_unserved(queue, name)
     return (
         f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
-        f"add @workflow(name={name!r})"
+        f"write @workflow(name={name!r}) or @task(name={name!r})"
     )
 
 

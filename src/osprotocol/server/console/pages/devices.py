@@ -61,9 +61,7 @@ async def change_devices(request: Request, here: Here, who: Answerer) -> Respons
     given = Given({name: str(value) for name, value in form.items()})
     try:
         if not CAN_PUSH:
-            raise InvalidOptionError(
-                "devices", "notifications need an extra; in a checkout of osprotocol, run: pip install '.[push]'"
-            )
+            raise InvalidOptionError("devices", "notifications need an extra; install osprotocol with [push]")
         if who.session is None:
             raise NotPermittedError(who.name, "change devices with a token", "sign in with a browser")
         if given["action"] == "test":
