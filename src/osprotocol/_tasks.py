@@ -14,9 +14,11 @@ T = TypeVar("T")
 _probed: WeakKeyDictionary[asyncio.AbstractEventLoop, tuple[object, bool]] = WeakKeyDictionary()
 
 
-def start_task(coroutine: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:
+def start_task(
+    coroutine: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop | None = None, **options: Any
+) -> asyncio.Task[T]:
     """Like `asyncio.create_task`, but the code never begins before this returns, whatever the loop's task factory."""
-    loop = asyncio.get_running_loop()
+    loop = loop or asyncio.get_running_loop()
     if sys.version_info >= (3, 12) and is_eager(loop):
         return asyncio.Task(coroutine, loop=loop, **options)
     return loop.create_task(coroutine, **options)

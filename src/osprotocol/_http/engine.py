@@ -338,7 +338,7 @@ class HttpEngine:
     def recent_logs(self, run_id: str) -> list[str]:
         """What is known at once; that it was wanted brings what came since, for the next time."""
         if not self._closed and run_id not in self._reading:
-            self._reading[run_id] = start_task(self._read_logs(run_id))
+            self._reading[run_id] = start_task(self._read_logs(run_id), self._loop)
         return self._logs.newest(run_id)
 
     async def _read_logs(self, run_id: str) -> None:

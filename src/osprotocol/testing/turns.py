@@ -81,7 +81,7 @@ class Turns:
             finally:
                 self.thread = None
 
-        task = start_task(self._in_turn(executor, call))
+        task = start_task(self._in_turn(executor, call), self._loop)
         self._calls.add(task)
         task.add_done_callback(self._calls.discard)
         return task

@@ -23,13 +23,14 @@ class BackgroundTasks:
 
     def __init__(self, errors: ErrorLog) -> None:
         self._errors = errors
+        self._loop = asyncio.get_running_loop()
         self.variables = for_nobody()
         self.variables.run(executing_attempt.set, None)
         self.pending: set[asyncio.Task[Any]] = set()
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Run a coroutine as a task, outside any workflow's code."""
-        task = start_task(coroutine, context=self.detached_variables())
+        task = start_task(coroutine, self._loop, context=self.detached_variables())
         self.pending.add(task)
         task.add_done_callback(self._on_done)
 

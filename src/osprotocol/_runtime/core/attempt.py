@@ -173,7 +173,7 @@ class Attempt:
         """Start a branch whose operations have positions that begin with `prefix`."""
         branch = Branch(prefix, parent, group)
         self.runnable += 1
-        task = branch.task = start_task(self._execute(coroutine, branch))
+        task = branch.task = start_task(self._execute(coroutine, branch), self.loop)
         self.branches[task] = branch
         return branch
 
