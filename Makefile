@@ -6,6 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 EXTRAS := server,mcp,notify,slack,sso,postgres,dev
+PSYCOPG = $(shell grep -o 'psycopg.binary.>=[0-9.]*' pyproject.toml)
 # Errors only.
 PIP := $(BIN)/python -m pip -qq --disable-pip-version-check
 PYTHONS := python3 python3.14 python3.13 python3.12 python3.11 python
@@ -106,9 +107,11 @@ publish-lab: setup ## Publish the last run of the lab in docs/, failures include
 	$(BIN)/python -m tests.lab.publish .lab/report.json
 	$(BIN)/python docs/generate.py
 
-test-postgres: setup ## Run the tests on PostgreSQL, with a server that they start themselves
+test-postgres: setup ## Run the tests on PostgreSQL, with a server that they start themselves; a few with the oldest psycopg
 	@$(BIN)/python -m tests.postgres.server || $(PIP) install -c constraints.txt '.[test-postgres]'
 	OSP_REQUIRE_POSTGRES=1 $(BIN)/pytest -m postgres tests/postgres tests/releases $(PYTEST_ARGS)
+	@$(BIN)/uv -q pip install -p $(VENV) --target $(VENV)/lowest --resolution lowest-direct '$(PSYCOPG)'
+	OSP_REQUIRE_POSTGRES=1 PYTHONPATH=$(abspath $(VENV))/lowest $(BIN)/pytest -q -m postgres tests/postgres/test_{direct,large_values}.py
 
 test-agents: setup ## Test with agent frameworks, which it installs, and with the official suites of MCP and A2A
 	@$(BIN)/python -c 'import agents, claude_agent_sdk, deepagents, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \

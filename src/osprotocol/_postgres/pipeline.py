@@ -96,7 +96,7 @@ class Pipeline:
 
     def _send(self, form: _Form, values: Sequence[Any], formats: Sequence[int] | None) -> tuple[_Form | None, ...]:
         """Queue a statement. Returns its answers to come: a form that is prepared, or None for the result."""
-        name = self._names.get(form)
+        name, values = self._names.get(form), list(values)  # psycopg 3.2 takes no other sequence
         if name is not None:
             self._wire.send_query_prepared(name, values, formats)
             return (None,)
