@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
 from osprotocol import _compat, _limits
 from osprotocol._client import current
 from osprotocol._client.current import Target, default_address
+from osprotocol._client.start_labels import callback_labels
 from osprotocol._clock import Clock, SystemClock
 from osprotocol._definition.queues import chosen_queues, warn_of_undeclared
 from osprotocol._extras import require_extra
@@ -23,7 +24,7 @@ from osprotocol._platform import check_embedded, is_windows
 from osprotocol._urls import is_postgres, is_server, path_of, text_of
 from osprotocol.errors import BlockingCallError, InvalidOptionError
 from osprotocol.protocol._options import span_ms
-from osprotocol.workflow import Workflow, known_queues
+from osprotocol.workflow import Workflow, known_queues, running
 
 if TYPE_CHECKING:
     from osprotocol._engine.backend import Backend
@@ -59,7 +60,7 @@ def connect(
         url: a file path or ``sqlite:PATH``, a ``postgresql:`` URL for several machines, or the ``http:`` or ``https:``
             URL of a server. SQLAlchemy's URLs work too, as a string or a `URL`. Default: ``OSP_URL`` if it is set;
             otherwise the nearest ``.osp/runs.db`` in the working directory or a parent, or a new one in the working
-            directory.
+            directory. In a step or a callback, its worker's database replaces a default database.
         worker: whether this process also executes runs of the workflows that it has imported.
         queues: the queues whose runs the worker executes. Default: ``default``, for workflows without a queue.
         concurrency: how many runs execute at the same time. Waiting runs do not count.
@@ -116,6 +117,8 @@ def connect_hooked(
 
     worker = _compat.default_for_none(worker, True, "connect", "worker")
     address = text_of(url) if url is not None else default_address()
+    if url is None and purpose == "service" and not is_server(address or ""):
+        address = _address_of_worker() or address
     if queues is not None and (not worker or is_server(address or "")):
         raise InvalidOptionError("queues", "is only for a worker, but this client executes no runs")
     if address is not None:
@@ -170,6 +173,12 @@ def connect_hooked(
 
     client = Client(open_engine, _has_stopped)
     return client
+
+
+def _address_of_worker() -> str | None:
+    """In a step or a callback, return the worker's database: no worker may ever look at the default one."""
+    known = current.connected() if running.get() is not None or callback_labels.get() is not None else None
+    return known.target.url if known and known.target and not is_server(known.target.url) else None
 
 
 def target_of(url: str | None, token: str | None) -> Target:

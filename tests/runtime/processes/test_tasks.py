@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
-from osprotocol import Context, connect, testing, workflow
+from osprotocol import Context, connect, task, testing, workflow
 from osprotocol._runtime.processes import session
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import RunFailedError
@@ -22,6 +23,23 @@ async def test_every_kind_of_start_goes_to_the_database_of_the_worker(tmp_path, 
         ids, variable = await (await tasks.starter.start()).result
         assert [await (await client.get(one)).result for one in ids] == [7, 7, 7]
     assert variable == other
+
+
+async def start_with_own_client() -> str:
+    async with connect(worker=False):
+        return (await tasks.follow_up.start()).id
+
+
+def start_with_own_loop() -> str:
+    return asyncio.run(start_with_own_client())
+
+
+@pytest.mark.parametrize("function", [start_with_own_client, start_with_own_loop])
+async def test_a_step_in_the_worker_connects_to_its_database_too(tmp_path, monkeypatch, function) -> None:
+    monkeypatch.setenv("OSP_URL", str(tmp_path / "other.db"))
+    async with connect(tmp_path / "runs.db") as client:
+        started = await (await task(function).start()).result
+        assert await (await client.get(started)).result == 7
 
 
 async def test_a_process_is_replaced_after_so_many_steps(tmp_path) -> None:
