@@ -194,6 +194,10 @@ async def fetch() -> None:
 @workflow
 async def job(ctx: Context) -> None:
     await ctx.gather(ctx.step(convert), ctx.step(fetch))
+
+@workflow
+async def launch(ctx: Context) -> None:
+    await ctx.step(note, "finished")
 """
 
 
@@ -204,10 +208,11 @@ async def test_only_the_programs_of_steps_that_are_given_up_end_with_the_worker(
         await client.start(named("job"))
         await site.has("sync")
         await site.has("async")
+        await (await client.start(named("launch"))).result
         neighbor = site._spawn("sleep", "60")  # in the worker's process group, as in a pipeline
         worker.terminate()
         assert await exit_code(worker) == 0
-    for name in ("sidecar", "detached"):
+    for name in ("sidecar", "detached", "finished"):
         pid = int((site.folder / name).read_text())
         assert is_alive(pid)
         os.kill(pid, signal.SIGKILL)

@@ -40,9 +40,20 @@ class StepPrograms:
         if steps:
             with suppress(OSError):  # /proc is not mounted
                 uptime_s = float(Path("/proc/uptime").read_bytes().split()[0])
-                age_s = (self._worker.clock.now() - steps[0].started_at) / US_PER_S
-                self._since_s = min(self._since_s, uptime_s - age_s - _TOLERANCE_S)
+                offset_s = uptime_s - self._worker.clock.now() / US_PER_S - _TOLERANCE_S
+                self._since_s = min(self._since_s, steps[0].started_at / US_PER_S + offset_s)
+                self._spare_those_of_finished_steps(offset_s)
                 self._find()
+
+    def _spare_those_of_finished_steps(self, offset_s: float) -> None:
+        """Linux knows which thread has started a program. `offset_s` converts our time to its uptime."""
+        threads, members = self._worker.threads, _session_members()
+        for thread in threads.native_ids:
+            since_s = threads.busy_since.get(thread, inf) / US_PER_S + offset_s
+            with suppress(OSError):
+                for pid in map(int, Path(f"/proc/self/task/{thread}/children").read_bytes().split()):
+                    if pid in members and members[pid][1] < since_s and (pid, members[pid][1]) not in self._known:
+                        self._earlier[pid] = members[pid]
 
     def kill(self) -> None:
         """Kill the programs, and wait until they are dead. From any thread; the process must end right after."""

@@ -15,6 +15,8 @@ from osprotocol.errors import OSProtocolError
 
 _LAST_S = 1.0
 """Callbacks and cancelled steps get this long even after the deadline, all together."""
+_PROCESS_CLEANUP_S = 1.5
+"""Steps in processes get this long before that. Both must fit into `_exit.CLEANUP_S`."""
 _log = logging.getLogger("osprotocol")
 
 
@@ -69,7 +71,7 @@ class Shutdown:
         if worker.running.steps:
             self._record_stop()
         await worker.wait_until_idle(self.left_s)
-        await worker.processes.stop_steps_of(worker.attempts.values(), _LAST_S)
+        await worker.processes.stop_steps_of(worker.attempts.values(), _PROCESS_CLEANUP_S)
         if self._programs is not None:
             self._programs.note()
         self._give_up_steps()

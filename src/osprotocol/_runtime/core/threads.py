@@ -46,6 +46,7 @@ class StepThreads(Executor):
     Attributes:
         slots: a step holds one until it ends or is abandoned.
         abandoned: the names of the steps that were abandoned and still execute.
+        busy_since: when the step began that a thread executes, by the thread's native id.
         is_exhausted: there are more of them than `ABANDONED_THREADS`.
         is_next_urgent: the next call gets a thread at once, because its timeout is running.
     """
@@ -54,6 +55,7 @@ class StepThreads(Executor):
         size = step_threads(concurrency)
         self.slots = Slots(size)
         self.abandoned: dict[asyncio.Future[Any], str] = {}
+        self.busy_since: dict[int | None, int] = {}
         self.is_exhausted = False
         self._size = size
         self._loop = asyncio.get_running_loop()
@@ -66,6 +68,11 @@ class StepThreads(Executor):
         self._waking = 0
         self.is_next_urgent = self._is_settling = False
         self._threads: set[threading.Thread] = set()
+
+    @property
+    def native_ids(self) -> list[int | None]:
+        """Those of the idle and the busy threads."""
+        return [thread.native_id for thread in list(self._threads)]
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
         """Call a function in a thread. Returns a future of the loop, which `run_in_executor` passes on."""

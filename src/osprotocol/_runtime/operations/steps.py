@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import sys
+import threading
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, NoReturn
@@ -415,6 +416,8 @@ async def _in_thread(
     def run() -> Any:
         if is_abandoned:
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
+        thread = threading.get_native_id()
+        attempt.worker.threads.busy_since[thread] = started_at
         try:
             value = variables.run(call.definition.function, *args, **kwargs)
             # A cursor belongs to its thread, and a generator may block.
@@ -424,6 +427,7 @@ async def _in_thread(
             # A future cannot carry it: it would silently end the awaiting coroutine.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
         finally:
+            del attempt.worker.threads.busy_since[thread]
             if not has_django and DJANGO in sys.modules:
                 close()  # the step itself has set Django up
 
