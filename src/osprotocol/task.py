@@ -14,6 +14,7 @@ from osprotocol._definition.options import StepOptions, task_settings
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.context import Context
 from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, mark_step, register, running
 
 if TYPE_CHECKING:
@@ -60,7 +61,8 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         if name is None:
             raise WorkflowDefinitionError(f"{function!r:.60}", "it has no name; write task(name=...)(function)")
         options = StepOptions(name) if marked is None else marked.options
-        step = mark_step(function, replace(options, **step_options))
+        is_kept = span_ms(settings.get("keep"), f"{name}.keep") != 0
+        step = mark_step(function, replace(options, **step_options), is_kept)
 
         @functools.wraps(function, updated=())
         async def run_step(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:

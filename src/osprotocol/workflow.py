@@ -112,6 +112,7 @@ class StepDefinition:
         marked: what `@step` gave for it; None if there was no `@step`.
         title: makes the titles of its calls; None without `@step(title=...)`.
         around: for `testing.verify`: gets what executes the step in its process, and the arguments, and calls it.
+        is_task_kept: for the step of a task, whether that lacks ``keep=0``; None for other steps.
     """
 
     function: Callable[..., Any]
@@ -121,6 +122,7 @@ class StepDefinition:
     marked: Callable[..., Any] | None = None
     title: Title | None = None
     around: Callable[..., Awaitable[tuple[bytes, Any]]] | None = None
+    is_task_kept: bool | None = None
 
     @functools.cached_property
     def origin(self) -> str:
@@ -225,7 +227,7 @@ def _has_process_steps() -> bool:
     return any(one.options.process for one in list(_steps.values()))
 
 
-def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
+def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> Any:
     """Return the function as a step with these options."""
     check_name(options.name, "step name")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
@@ -240,7 +242,7 @@ def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
     note_application(function)
     marked = cast(Any, _plain(function))
-    marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options), marked=marked)
+    marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options, is_task_kept), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)
     return StepMethod(marked) if is_in_class(function) else marked
 
@@ -273,19 +275,17 @@ def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-def define_step(function: Callable[..., Any], options: StepOptions) -> StepDefinition:
+def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> StepDefinition:
     """The definition of a function as a step with these options."""
     annotations, what = Annotations(function), f"result of step {options.name!r}"
-    result = _result(annotations, what) if options.codec is None else _own_codec(options.codec, what)
+    result = _result(annotations, what, is_task_kept) if options.codec is None else _own_codec(options.codec, what)
     title = None if options.title is None else _title("step.title", options.title, function, annotations)
-    return StepDefinition(function, options, is_async(function), result, title=title)
+    return StepDefinition(function, options, is_async(function), result, title=title, is_task_kept=is_task_kept)
 
 
-def _result(annotations: Annotations, what: str) -> Codec[Any]:
-    found = annotations.resolvable("return")
-    return (
-        _codec(found["return"], what) if found else deferred(lambda: _codec(annotations.resolve("return", what), what))
-    )
+def _result(annotations: Annotations, what: str, is_task_kept: bool | None) -> Codec[Any]:
+    found, make = annotations.resolvable("return"), functools.partial(_codec, is_task_kept=is_task_kept)
+    return make(found["return"], what) if found else deferred(lambda: make(annotations.resolve("return", what), what))
 
 
 def _title(option: str, text: str, function: Callable[..., Any], annotations: Annotations, first: int = 0) -> Title:
@@ -306,11 +306,13 @@ def _title(option: str, text: str, function: Callable[..., Any], annotations: An
     return deferred(with_all_types) if missing else title
 
 
-def _codec(annotation: Any, what: str) -> Codec[Any]:
+def _codec(annotation: Any, what: str, is_task_kept: bool | None = None) -> Codec[Any]:
     from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
+    from osprotocol._values.serialization.task_result import TaskResult
 
     # A workflow that only ends chapters never returns, and so says.
-    return Codec(None if annotation in (NoReturn, Never) else annotation, what)
+    annotation = None if annotation in (NoReturn, Never) else annotation
+    return Codec(annotation, what) if is_task_kept is None else TaskResult(annotation, what, is_kept=is_task_kept)
 
 
 def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:

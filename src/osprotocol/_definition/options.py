@@ -32,7 +32,7 @@ _INSTEAD_OF_CELERY_OPTION = {
     "soft_time_limit": "write timeout=60, and check current_step().cancelled",
     "rate_limit": "write limit=Limit(starts=10, per=60)",
     "acks_late": "remove it: a task runs again if its worker dies",
-    "ignore_result": "write keep=0, and return None",
+    "ignore_result": "write keep=0",
 }
 
 

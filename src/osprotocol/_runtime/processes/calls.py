@@ -35,6 +35,7 @@ class Call(NamedTuple):
     codec: StepCodec[Any] | None
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
+    is_task_kept: bool | None
     hooks: tuple[Hook, ...]
 
 
@@ -92,9 +93,9 @@ def dump_call(
         WorkflowDefinitionError: another process cannot get the function or the codec.
         InvalidValueError: an argument cannot be pickled.
     """
-    pickler = _Pickler(definition)
+    pickler, hooks = _Pickler(definition), tuple(step_hooks.values())
     try:
-        pickler.dump((definition.function, definition.options.codec, args, kwargs, tuple(step_hooks.values())))
+        pickler.dump((definition.function, definition.options.codec, args, kwargs, definition.is_task_kept, hooks))
     except Exception as error:  # noqa: BLE001 - pickling calls the user's code
         raise _rejection(definition, args, kwargs, error) from None
     script = pickler.modules.get(MAIN)

@@ -188,13 +188,13 @@ async def _connect() -> Client:
 
 def _define(call: Call, name: str) -> StepDefinition:
     if call.codec is None and type(call.function) is FunctionType:
-        return _define_function(call.function, name)
-    return define_step(call.function, StepOptions(name, codec=call.codec))
+        return _define_function(call.function, name, call.is_task_kept)
+    return define_step(call.function, StepOptions(name, codec=call.codec), call.is_task_kept)
 
 
 @lru_cache(maxsize=1_024)
-def _define_function(function: Callable[..., Any], name: str) -> StepDefinition:
-    return define_step(function, StepOptions(name))
+def _define_function(function: Callable[..., Any], name: str, is_task_kept: bool | None) -> StepDefinition:
+    return define_step(function, StepOptions(name), is_task_kept)
 
 
 def _as_failure(error: BaseException) -> BaseException:

@@ -1,0 +1,46 @@
+"""`TaskResult`: the codec of what a task returns, which often nobody wants."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine, Generator
+from typing import Any
+
+from osprotocol._values.serialization.codec import Codec, Report
+from osprotocol._values.serialization.roundtrip import Loss
+from osprotocol.errors import InvalidValueError, LimitExceededError
+
+
+class TaskResult(Codec[Any]):
+    """Drops a result that cannot be stored if the task has ``-> None``, or ``keep=0`` and no declared result."""
+
+    __slots__ = ("_is_wanted",)
+
+    def __init__(self, annotation: Any, what: str, *, is_kept: bool) -> None:
+        super().__init__(annotation, what)
+        self._is_wanted = is_kept if annotation is Any else annotation not in (None, type(None))
+
+    def drain(self, value: Any) -> Any:
+        try:
+            return super().drain(value) if self._is_wanted else value
+        except InvalidValueError as error:
+            raise _explained(error) from None
+
+    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, Any]:
+        try:
+            return super().dump(value, report)
+        except (InvalidValueError, LimitExceededError) as error:
+            if isinstance(value, Coroutine | Generator):  # its work is still to be done
+                raise
+            if self._is_wanted:
+                raise _explained(error) from None
+        if report is not None:
+            report(self.what, [Loss("$", f"the {type(value).__name__} value is not stored; the result is None")])
+        return b"null", None
+
+
+def _explained(error: Exception) -> Exception:
+    if not isinstance(error, InvalidValueError):
+        return error
+    *others, (path, problem) = error.problems
+    advice = "The function has run; if nobody needs its result, annotate it with '-> None'"
+    return InvalidValueError(error.what, (*others, (path, f"{problem}. {advice}")))
