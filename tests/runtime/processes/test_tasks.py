@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import os
+from importlib import import_module
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from osprotocol import Context, connect, task, testing, workflow
+from osprotocol._definition.hooks import start_hooks
 from osprotocol._runtime.processes import session
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import RunFailedError
@@ -88,3 +92,14 @@ async def test_a_step_cleans_up_when_its_worker_stops_and_has_no_result(tmp_path
     assert marker.read_text() == "CancelledError True"
     async with connect(tmp_path / "runs.db", worker=False) as client:
         assert not {"completed", "failed"} & {one.status for one in await (await client.get(execution.id)).steps()}
+
+
+async def test_a_process_has_the_start_hooks_of_modules_that_its_step_does_not_import(tmp_path, monkeypatch) -> None:
+    source = "import os, osprotocol\n@osprotocol.on_start\ndef mark(workflow): return {'pid': os.getpid()}"
+    (tmp_path / "separate_hooks.py").write_text(source)
+    monkeypatch.syspath_prepend(tmp_path)
+    with mock.patch.dict(start_hooks):
+        import_module("separate_hooks")
+        async with testing.connect() as client:
+            ids, _ = await (await tasks.starter.start()).result
+            assert (await client.get(ids[0])).snapshot.labels["pid"] != str(os.getpid())

@@ -9,7 +9,7 @@ from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import layers_at, qualified_name
-from osprotocol._definition.hooks import step_hooks
+from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
     GUARD_ADVICE,
@@ -37,6 +37,8 @@ class Call(NamedTuple):
     kwargs: dict[str, Any]
     is_task_kept: bool | None
     hooks: tuple[Hook, ...]
+    start_hooks: list[Hook]
+    """Only named so that the process imports their modules, which registers them."""
 
 
 class _Pickler(pickle.Pickler):
@@ -93,9 +95,10 @@ def dump_call(
         WorkflowDefinitionError: another process cannot get the function or the codec.
         InvalidValueError: an argument cannot be pickled.
     """
-    pickler, hooks = _Pickler(definition), tuple(step_hooks.values())
+    importable = [one for one in start_hooks.values() if (at := locate(one)) and at.module != MAIN]
+    pickler, hooks = _Pickler(definition), (tuple(step_hooks.values()), importable)
     try:
-        pickler.dump((definition.function, definition.options.codec, args, kwargs, definition.is_task_kept, hooks))
+        pickler.dump((definition.function, definition.options.codec, args, kwargs, definition.is_task_kept, *hooks))
     except Exception as error:  # noqa: BLE001 - pickling calls the user's code
         raise _rejection(definition, args, kwargs, error) from None
     script = pickler.modules.get(MAIN)
