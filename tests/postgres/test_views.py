@@ -9,7 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from osprotocol import Context, step, workflow
+from osprotocol import Context, RunOptions, step, workflow
 from osprotocol.connect import connect_hooked
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -38,7 +38,8 @@ async def test_views_show_instants_and_json(server: Server) -> None:
     """One can look into inputs and results, and count with times."""
     schema = new_schema()
     async with connect_hooked(f"{server.url}?schema={schema}", linger_ms=0) as client:
-        run = await client.create_run(order.with_options(labels={"shop": "x"}), "tea").start()
+        options = RunOptions(labels={"shop": "x"}, inherited_labels=["shop"])
+        run = await client.create_run(order.with_options(options), "tea").start()
         async for event in run.events():
             if event.type == "request.opened":
                 break

@@ -121,6 +121,7 @@ def snapshot_of(
         if origin is None
         else Origin(kind=origin["kind"], run_id=origin["runId"], after_step=origin.get("afterStep")),
         successor=state.successor or None,
+        queue=state.queue,
         worker=worker,
         timeout_at=_moment(passes),
         timeout_left_ms=None if left is None else left // 1_000,

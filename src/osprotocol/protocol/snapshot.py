@@ -115,6 +115,7 @@ class RunSnapshot(Wire):
         cancelling: whether the run is being cancelled.
         origin: the run that it was retried or forked from.
         successor: id of the newest run that was retried or forked from it.
+        queue: the queue that its start chose; None for the queue of its workflow.
         worker: name of the worker that executes it.
         timeout_at: when the attempt times out; None without a timeout or while its clock is stopped.
         timeout_left_ms: milliseconds until the timeout, while its clock is stopped.
@@ -141,6 +142,7 @@ class RunSnapshot(Wire):
     parent_id: str | None = None
     origin: Origin | None = None
     successor: str | None = None
+    queue: str | None = None
     worker: str | None = None
     timeout_at: Instant | None = None
     timeout_left_ms: int | None = None

@@ -35,6 +35,7 @@ async def runs_pass_on_the_labels_of_hooks(h: Harness) -> None:
     *seen, started = await h.result(execution)
     assert seen == [{"tenant": "7", "own": "x"}, {"tenant": "7"}, {"tenant": "other"}]
     assert (await h.client.get(started)).snapshot.labels == {"tenant": "7"}
+    assert not (await h.client.runs(text="=")).items
 
 
 @scenario(4)

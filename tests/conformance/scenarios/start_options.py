@@ -50,6 +50,7 @@ async def every_start_can_choose_a_queue(h):
     alone = await h.client.start(note, "alone")
     await h.advance(61)
     assert (h.ledger, "queue 'big'" in (await alone.refresh()).snapshot.stuck) == ([], True)
+    assert alone.snapshot.queue == "big"
     await h.connect(queues="big")
     await h.until(lambda: sorted(h.ledger) == ["alone", "child", "many", "mapped", "started", "tick"])
 
