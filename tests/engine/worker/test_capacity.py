@@ -83,6 +83,16 @@ async def test_tasks_that_were_quick_and_turn_slow_go_to_another_worker(tmp_path
             await finish(client, ids)
 
 
+async def test_a_task_that_can_expire_is_not_claimed_ahead(tmp_path, monkeypatch):
+    monkeypatch.setattr(capacity, "_PATIENCE_S", 600)
+    async with working(tmp_path) as (client, worker):
+        worker.claimer.capacity._expected_us[export.name] = 1
+        ids = await client.start_many(export.with_options(expires=600), range(8))
+        assert await (await ping.start()).result == 1
+        assert [one.status async for one in client.runs()].count("pending") == 6
+        await finish(client, ids)
+
+
 async def test_workflows_that_wait_for_a_thread_make_room_for_other_runs(tmp_path):
     async with working(tmp_path, concurrency=6) as (client, _):
         ids = await client.start_many(report, range(12))

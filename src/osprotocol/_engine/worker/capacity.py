@@ -75,6 +75,11 @@ class Capacity:
         room[key] -= self._expected_us.get(name, _AHEAD_US) if books else 0
         return True
 
+    def expect_slow_tasks(self) -> bool:
+        """Let each task book a whole slot again. Return whether that is a change."""
+        expected, self._expected_us = self._expected_us, {}
+        return bool(expected)
+
     def _held_by_workflows(self, slots: Slots) -> int:
         return sum(step.slots is slots and not step.run.workflow._pool for step in list(self._host.running.steps))
 

@@ -48,13 +48,13 @@ class Ready(NamedTuple):
     has_suspects: bool
 
 
-def _workflow_of(transaction: Transaction, key: int) -> str:
+def _workflow_and_expiry(transaction: Transaction, key: int) -> tuple[str, int | None]:
     try:
-        return transaction.state(key).workflow
+        return (state := transaction.state(key)).workflow, state.expires_at
     except Exception as error:
         if transaction.fails_whole_batch(error):
             raise
-        return ""  # `claim` quarantines a damaged run
+        return "", None  # `claim` quarantines a damaged run
 
 
 class Claimer:
@@ -192,7 +192,7 @@ class Claimer:
             return None
         has_slot = self._free_slots_in(transaction) > 0
         if has_slot and (self.capacity.crowded or known._pool in self.capacity.scarce):
-            has_slot = self._fits(transaction, known.name)
+            has_slot = self._fits(transaction, known.name, start.expires_at)
         return c.Claim(host.key, known.code) if has_slot and self._is_registered(transaction) else None
 
     def claim_newly_ready(self, transaction: Transaction) -> None:
@@ -223,7 +223,7 @@ class Claimer:
             cost = self._cost_of(run)
             if self._free_slots_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
                 is_limited = self.capacity.crowded or known[run.workflow]._pool in self.capacity.scarce
-                if is_limited and run.cancel == "none" and not self._fits(transaction, run.workflow):
+                if is_limited and run.cancel == "none" and not self._fits(transaction, run.workflow, run.expires_at):
                     continue
                 if transaction.state(run.key).ready_at is not None:  # claiming another run may have changed it
                     self.claim(transaction, run.key)
@@ -255,10 +255,16 @@ class Claimer:
         claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
         return 0 if self._host.threads.is_exhausted else self.free_slots - claimed
 
-    def _fits(self, transaction: Transaction, workflow: str, *, books: bool = True) -> bool:
+    def _fits(
+        self, transaction: Transaction, workflow: str, expires_at: int | None = None, *, books: bool = True
+    ) -> bool:
         """Return whether a run has a thread or process, beside those that the transaction has booked."""
         if self._room[0] is not transaction:
             self._room = transaction, {}
+        if expires_at and self.capacity.expect_slow_tasks():  # a claimed run no longer expires, so claim none ahead
+            self._room = transaction, {}
+            for state, _ in transaction.claimed:
+                self.capacity.fits(state.workflow, self._room[1], books=True)
         return self.capacity.fits(workflow, self._room[1], books=books)
 
     def _cost_of(self, run: RunState) -> int:
@@ -297,7 +303,7 @@ class Claimer:
         for taken, key in enumerate(found.keys):
             if self._free_slots_in(transaction) <= 0:
                 return True, has_left
-            if limited and not self._fits(transaction, _workflow_of(transaction, key)):
+            if limited and not self._fits(transaction, *_workflow_and_expiry(transaction, key)):
                 self._portion = 2 * taken + 2  # a search loads and locks all that it finds
                 return True, has_left
             if (cost := self._take(transaction, key, credit)) is not None:
