@@ -188,7 +188,7 @@ def test_arguments_are_told_without_secrets() -> None:
     assert excerpt(refund, (ORDER,), given) == {
         "order": {
             "customer": {
-                "name": "Tom Berg", "card_number": "4111", "password": "[redacted]", "address": None,
+                "name": "Tom Berg", "card_number": "[redacted]", "password": "[redacted]", "address": None,
                 "price": "<builtins.object>",
             },
             "items": ["tea", "cup"],
