@@ -77,7 +77,7 @@ def test_the_variable_that_kubernetes_sets_for_a_service_called_osp_is_no_port(m
     ],
 )
 def test_an_error_names_the_variable(osp, monkeypatch, name, variable):
-    monkeypatch.setenv(variable, "not valid")
+    monkeypatch.setenv(variable, "not valid!")
     said = osp(name, "flow.py")
     assert (said.code, f"is set by {variable}" in said.err) == (2, True), said.err
 
