@@ -10,7 +10,7 @@ pytest.register_assert_rewrite("tests.agents.suite.runner")
 _FRAMEWORKS = {
     "test_claude*.py": "claude_agent_sdk",
     "test_costs*.py": "genai_prices",
-    "test_decisions.py": "deepagents",
+    "test_decisions*.py": "deepagents",
     "test_langchain*.py": "deepagents",
     "test_langgraph*.py": "deepagents",
     "test_openai*.py": "agents",
