@@ -46,11 +46,10 @@ async def anywhere(ctx: Context, place, is_new, given=None):
         await getattr(ctx, place)(anywhere, "", is_new, made(is_new))
     elif place == "chapter":
         await ctx.continue_with("", is_new, made(is_new))
-    return made(is_new) if place == "result" else None
 
 
 @pytest.mark.parametrize("is_new", [False, True])
-@pytest.mark.parametrize("place", ["input", "step", "run", "start", "chapter", "result"])
+@pytest.mark.parametrize("place", ["input", "step", "run", "start", "chapter"])
 async def test_such_a_value_keeps_old_workers_from_its_run(place, is_new):
     async with testing.connect() as client:
         execution = await anywhere.start(place, is_new, made(is_new and place == "input"))

@@ -13,7 +13,6 @@ from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.transition import is_overdue, timeout_at
 from osprotocol._runtime.core import stragglers
@@ -26,10 +25,8 @@ from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
-from osprotocol._values.annex import LAST
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, placeholder_for
-from osprotocol._values.serialization.restoration import is_too_new_for_0_2
 from osprotocol.errors import (
     ApprovalRejectedError,
     OSProtocolError,
@@ -68,8 +65,6 @@ class Completer:
         except OSProtocolError as invalid:
             self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
-        if data[-1:] in LAST and is_too_new_for_0_2(data):  # its parent reads it
-            attempt.out.send(c.RequireFormat(attempt.epoch, STABLE_REPLAY))
         if len(data) > LARGE_BYTES:
             self._host.writer.has_large = True
             self._finish(attempt, c.Complete(attempt.epoch, placeholder_for(data)))
