@@ -15,7 +15,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol import _limits
-from osprotocol._values.identity.content import Content, Path
+from osprotocol._values.identity.content import NEWER_FIELDS, Content, Path
 from osprotocol._values.inspection import columns
 from osprotocol._values.inspection.columns import (
     FIELDS_SET_OF,
@@ -109,6 +109,8 @@ class _Columns:
             self.types += _lines(paths, cls.__name__)
         if cls is list or cls is tuple:
             return self._sequences(values, paths, above, in_record)
+        if (cls.__module__, cls.__name__) in NEWER_FIELDS:
+            raise IrregularError
         table = columns.fields_in(cls, values)
         if not table.has_text_keys:
             raise IrregularError

@@ -24,6 +24,11 @@ Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is: the path of its container, and its key there."""
 
 _LIVE = "<live>"
+NEWER_FIELDS = {
+    ("osprotocol.protocol.run", "RunOptions"): ("inherited_labels", "queue", "expires"),
+    ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue",),
+}
+"""What our own records have gained since release 0.2.0. Unless it is set, their digests stay as they were."""
 _MAPPED_ADDRESS = re.compile(r"(?<=^::ffff:)(\d+)\.(\d+)\.(\d+)\.(\d+)")
 _ENCODER = json.JSONEncoder(sort_keys=True, separators=(",", ":"), ensure_ascii=False, check_circular=False)
 _SCALARS_PER_PART = 50
@@ -145,7 +150,10 @@ class Content:
         return str(key) if kind_of(key) == "atom" else as_json(content).decode("utf-8", "surrogatepass")
 
     def _record(self, record: Any, path: Path) -> dict[str, Any]:
-        fields = fields_of(record)
+        fields, cls = fields_of(record), type(record)
+        for name in NEWER_FIELDS.get((cls.__module__, cls.__name__), ()):
+            if fields.get(name) in (None, ()):
+                fields.pop(name, None)
         self._records += 1
         found = {name: one if type(one) in SCALARS else self.read(one, (path, name)) for name, one in fields.items()}
         self._records -= 1
