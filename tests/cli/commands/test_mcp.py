@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+from getpass import getuser
 from pathlib import Path
 from typing import Any
 
@@ -51,7 +52,7 @@ async def test_a_client_starts_workflows_and_answers_them(tmp_path: Path) -> Non
         await session.initialize()
         result = await session.call_tool("publish", {"topic": "Tokyo"})
     assert [one.text for one in result.content if isinstance(one, types.TextContent)] == ["approved"]
-    assert asked == ["publish: Publish Tokyo?"]
+    assert asked == [f"publish: Publish Tokyo?\n\nStarted by {getuser()}."]
 
 
 @pytest.mark.slow

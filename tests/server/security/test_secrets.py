@@ -395,6 +395,7 @@ def test_log_records_are_cleaned(capsys: pytest.CaptureFixture[str]) -> None:
     except ValueError as error:
         trace = (type(error), error, error.__traceback__)
     record = logging.LogRecord("x", logging.ERROR, "f", 1, "sent %s", (SHAPES["aws"],), trace)
+    record.run_id = "run"  # any other record would be left to pytest's handlers
     handler = show_warnings()
     logging.getLogger().removeHandler(handler)
     handler.handle(record)
