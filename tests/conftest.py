@@ -10,11 +10,13 @@ import socket
 from collections.abc import Generator, Iterator
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import typer.main
 from hypothesis import HealthCheck, settings
 
+from osprotocol._engine.worker import watchdog
 from osprotocol.server.auth import passwords
 from tests.faults import Faults
 from tests.patience import TEST_LIMIT_S
@@ -136,6 +138,12 @@ def _loggers_restored() -> Iterator[None]:
 def _cheap_passwords(monkeypatch: pytest.MonkeyPatch) -> None:
     """Passwords of this process are hashed quickly; the tests of the hash itself use the real cost."""
     monkeypatch.setattr(passwords, "_COST", (1 << 4, 8, 1))
+
+
+@pytest.fixture(autouse=True)
+def _patient_watchdog(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A busy machine adds no warning about a blocked loop to a run's log. The watchdog's own tests set their limit."""
+    monkeypatch.setattr(watchdog, "_limits", SimpleNamespace(BLOCKED_LOOP_MS=TEST_LIMIT_S * 1_000))
 
 
 @pytest.fixture(autouse=True, scope="session")

@@ -280,7 +280,6 @@ async def test_two_steps_share_an_iterator_in_memory_with_a_warning():
         run = await workflow(name="values.arguments")(as_flow(in_batches)).start()
         result = await run.result
         warnings = [line.message for line in await run.read_logs() if line.level == "warning"]
-    warnings = [text for text in warnings if "has blocked the event loop" not in text]  # as on a busy machine
     assert (result, ["is an iterator that step sum has read" in text for text in warnings]) == ([3, 70], [True])
 
 

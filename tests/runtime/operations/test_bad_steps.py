@@ -112,7 +112,7 @@ class _Warnings(logging.Handler):
 @pytest.fixture
 def warned(monkeypatch: pytest.MonkeyPatch) -> Iterator[_Warnings]:
     """What the library logs as a warning; the loop counts as blocked after a few milliseconds."""
-    monkeypatch.setattr(limits, "BLOCKED_LOOP_MS", 20)
+    monkeypatch.setattr("osprotocol._engine.worker.watchdog._limits.BLOCKED_LOOP_MS", 20)
     handler = _Warnings()
     logging.getLogger("osprotocol").addHandler(handler)
     _warnings[:] = [handler]
