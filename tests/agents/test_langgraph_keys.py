@@ -189,6 +189,22 @@ async def test_an_interrupt_in_a_node_that_runs_at_most_once_warns():
     assert ["before an interrupt() is repeated" in one for one in logs] == [True]
 
 
+@pytest.mark.parametrize(("orders", "uses_key", "warnings"), [(ORDERS, False, 1), (ORDERS, True, 0), ([7], False, 0)])
+async def test_an_answered_tool_that_will_run_again_without_its_key_warns(orders, uses_key, warnings):
+    @tool
+    async def pay(order: int) -> str:
+        """Pay."""
+        interrupt(f"Pay {order}?")
+        interrupt("Sure?")
+        return current_step().idempotency_key if uses_key else "ok"
+
+    async def node(state):
+        await ToolNode([pay]).ainvoke([asks_for(orders)])
+
+    logs = await finish(flow_of(chain(Log, node)))
+    assert ["runs again after the next one" in one for one in logs] == [True] * warnings
+
+
 @pytest.mark.skipif(not is_in_history("762eaf45"), reason="git lacks the release")
 def test_runs_of_0_2_0_keep_their_keys_and_their_later_nodes_get_one_for_each_call(tmp_path):
     (tmp_path / "release").mkdir()

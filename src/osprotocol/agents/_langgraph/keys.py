@@ -119,6 +119,7 @@ class Calls(BaseCallbackHandler):
     def __init__(self, task_by_name: dict[str, str]) -> None:
         self._task_by_name = task_by_name
         self._by_name: dict[str, _Call] = {}
+        self._key_readers: set[str] = set()
         self.running: dict[UUID, _Call] = {}
         self._lock = threading.Lock()
         self._note_effect: Callable[[], None] = lambda: None
@@ -126,7 +127,7 @@ class Calls(BaseCallbackHandler):
     @contextmanager
     def keyed(self, visit: Visit) -> Iterator[None]:
         """In the block, each call has its own idempotency key."""
-        step, readers = visit.enter(), set()
+        step, readers = visit.enter(), self._key_readers
         self._note_effect = visit.guard.note_effect
 
         def find_key() -> str:
@@ -163,6 +164,11 @@ class Calls(BaseCallbackHandler):
         """Note the calls of these tasks for the next execution."""
         with self._lock:
             self._task_by_name |= {name: one.task for name, one in self._by_name.items() if one.task in tasks}
+
+    def has_finished_without_key(self, name: str) -> bool:
+        """Whether a call has succeeded and never read its idempotency key."""
+        call = self._by_name.get(name)
+        return call is not None and call.ended.done() and not call.has_failed and name not in self._key_readers
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
         task = kwargs["metadata"].get("langgraph_checkpoint_ns", "").rpartition(":")[2]

@@ -197,6 +197,9 @@ class NodeStep:
             if self._name in self._run.at_most_once:
                 text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
                 warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
+            elif any(map(self._calls.has_finished_without_key, self._progress.callers.values())):
+                text = f"a tool in {self._name!r} has finished after its answer, but runs again after the next one"
+                warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
             nested = set() if self._saver is None else self._saver.interrupt_ids
             return {_INTERRUPTS: [_told(one, is_nested=one.id in nested) for one in stop.args[0]], **self._visit.dump()}
         except ParentCommand as jump:
