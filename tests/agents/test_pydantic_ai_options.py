@@ -5,10 +5,12 @@ import json
 import subprocess
 import sys
 from pathlib import Path
+from typing import Annotated
 
 import pytest
+from pydantic import AfterValidator
 from pydantic_ai import Agent, FunctionToolset, ModelRetry, RunContext, Tool, ToolOutput, UserError
-from pydantic_ai.capabilities import HandleDeferredToolCalls
+from pydantic_ai.capabilities import AbstractCapability, HandleDeferredToolCalls
 from pydantic_ai.exceptions import ModelHTTPError
 from pydantic_ai.messages import ModelResponse, TextPart
 from pydantic_ai.models.function import FunctionModel
@@ -259,3 +261,35 @@ def test_runs_that_a_release_has_parked_replay_as_recorded_and_finish(tmp_path):
     effects = (tmp_path / "effects").read_text().splitlines()
     once = [one for one in effects if one.startswith(("wildcard", "function"))]
     assert len(once) == len(set(once))
+
+
+@pytest.mark.parametrize("hook", ["after_tool_validate", "before_tool_execute"])
+@pytest.mark.parametrize("is_confirmed", [True, False])
+async def test_people_are_asked_again_if_a_capability_changes_what_they_approved(hook, is_confirmed):
+    async def double(self, ctx, *, args, **_):
+        return {"amount": 2 * args["amount"]}
+
+    async with EmbeddedHarness(always_park=True) as h:
+        capabilities = [Durable({"pay": Ask()}), type("Doubling", (AbstractCapability,), {hook: double})()]
+        agent = Agent(scripted(h, [call("pay", amount=5)]), name="a", tools=[paying(h)], capabilities=capabilities)
+        execution, shown = await h.start(hosting(h, agent)), []
+
+        async def answer(request):
+            shown.append(request.payload["arguments"]["amount"])
+            await (request.approve() if is_confirmed or shown == [5] else request.reject())
+
+        await execution.attend(answer)
+        assert (shown, payments(h)) == ([5, 10], ["paid 10"] * is_confirmed)
+
+
+async def test_a_conversion_by_the_type_of_a_parameter_needs_no_second_approval():
+    async def pay(to: Annotated[str, AfterValidator(str.upper)]) -> str:
+        return to
+
+    async with EmbeddedHarness(always_park=True) as h:
+        agent = Agent(
+            scripted(h, [call("pay", to="ann")]), name="a", tools=[pay], capabilities=[Durable({"pay": Ask()})]
+        )
+        execution = await h.start(hosting(h, agent))
+        await execution.approve()
+        assert await h.result(execution) == "ANN"

@@ -172,6 +172,12 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             # Its steps, for example those of another agent, must not be taken for those of another call.
             return await current_context().host(result, key=f"{run_of(ctx).label} {call.tool_call_id}")
 
+    async def before_tool_execute(
+        self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: ValidatedToolArgs
+    ) -> ValidatedToolArgs:
+        await self._approvals.confirm(ctx, call, args)
+        return await super().before_tool_execute(ctx, call=call, tool_def=tool_def, args=args)
+
     def get_wrapper_toolset(self, toolset: AbstractToolset[AgentDepsT]) -> AbstractToolset[AgentDepsT] | None:
         durable = super().get_wrapper_toolset(toolset)
         if not self.in_durable_context:

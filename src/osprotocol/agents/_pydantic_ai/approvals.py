@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -18,7 +19,7 @@ from pydantic_ai.tools import (
     ToolDefinition,
     ToolDenied,
 )
-from pydantic_core import to_jsonable_python
+from pydantic_core import ValidationError, to_json, to_jsonable_python
 
 from osprotocol._lifecycle.schema import problems_in, problems_of
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, current_rule, decide, may_hold, stop_if_removed
@@ -64,7 +65,6 @@ class Approvals:
         """
         policy, run, which = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
         if which in run.decided:
-            run.decided.remove(which)
             return
         is_named = callable(policy) or (ctx.tool_call_approved and (call.tool_name in policy or "*" in policy))
         if callable(policy) and run.is_from_release and not ctx.tool_call_approved:
@@ -80,6 +80,28 @@ class Approvals:
         decision = await decide(verdict, _key(run, call), None)
         if decision is not None and not decision.allowed:
             raise ToolFailed(decision.notice)
+
+    async def confirm(self, ctx: RunContext[Any], call: ToolCallPart, args: dict[str, Any]) -> None:
+        """Ask again if another capability has changed an approved argument. The tool's own types may convert it."""
+        run, tool, id = run_of(ctx), call.tool_name, call.tool_call_id
+        if (decided := run.decided.pop((ctx.run_step, id, tool), None)) is None:
+            return
+        (first, approved), actual = decided, _as_json(args)
+        differing = [name for name, value in approved.items() if actual.get(name, value) != value]
+        if not differing or not isinstance(first.rule, Ask) or first.is_from_release:
+            return
+        assert ctx.tool_manager is not None
+        validator, expected = (ctx.tool_manager.tools or {})[call.tool_name].args_validator, approved
+        with suppress(ValidationError):
+            expected = _as_json(validator.validate_json(to_json(approved), context=ctx.validation_context))
+        changed = {name: actual[name] for name in differing if actual[name] != expected.get(name)}
+        if changed:
+            key, arguments = f"{_key(run, call)} changed", approved | changed
+            verdict = Verdict(
+                self._policy, tool, arguments, first.rule, key, lambda _: self._history(run, tool, id, key)
+            )
+            if (decision := await decide(verdict, key, None)) is not None and not decision.allowed:
+                raise ToolFailed(decision.notice)
 
     def _verdict(
         self, ctx: RunContext[Any], policy: Policy, call: ToolCallPart, arguments: dict[str, Any], *, is_guarded: bool
@@ -113,15 +135,17 @@ class Approvals:
             arguments, schema = _arguments(call, validated, tool.parameters_json_schema)
             # The policy holds no call that it allows, so the tool has asked.
             is_guarded = tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_release)
-            decision = self._refused_by_release(run, call, tool) or await decide(
-                self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded), _key(run, call), schema
-            )
+            if (refusal := self._refused_by_release(run, call, tool)) is not None:
+                approvals[call.tool_call_id] = ToolDenied(refusal.notice)
+                return
+            verdict = self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded)
+            decision = await decide(verdict, _key(run, call), schema)
             if decision is None:
                 return
             if decision.by:
                 answered_by[call.tool_call_id] = ", ".join(decision.by)
             if decision.allowed:
-                run.decided.add((ctx.run_step, call.tool_call_id, call.tool_name))
+                run.decided[ctx.run_step, call.tool_call_id, call.tool_name] = verdict, decision.arguments
                 changed = None if decision.arguments == arguments else decision.arguments
                 approvals[call.tool_call_id] = ToolApproved(override_args=changed)
                 run.notices[call.tool_call_id] = decision.notice

@@ -23,7 +23,7 @@ class AgentRun:
         deps: which its steps may change.
         model_step: the name of its last request to a model.
         is_from_release: whether a release up to 62416b8 has stored the answer to that request.
-        decided: the calls that the policy has allowed and that have not begun, as (turn, id, tool).
+        decided: the verdicts and arguments of allowed calls that have not begun, by (turn, id, tool).
         held: the verdicts on the calls that wait for a decision, likewise.
         marked: the tools that require an approval only because of the policy.
         notices: by the id of a call, what the model has yet to be told about it.
@@ -35,7 +35,7 @@ class AgentRun:
     deps: Any = None
     model_step: str | None = None
     is_from_release: bool = False
-    decided: set[tuple[int, str, str]] = field(default_factory=set)
+    decided: dict[tuple[int, str, str], tuple[Verdict, dict[str, Any]]] = field(default_factory=dict)
     held: dict[tuple[int, str, str], Verdict] = field(default_factory=dict)
     marked: set[str] = field(default_factory=set)
     notices: dict[str | None, str] = field(default_factory=dict)
