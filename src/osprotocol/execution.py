@@ -23,34 +23,26 @@ from pydantic import TypeAdapter
 
 from osprotocol import _compat, _limits
 from osprotocol._client.attend import Attending
+from osprotocol._client.gates import Gates
 from osprotocol._client.responder import Responder, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
 from osprotocol._client.verdict import Verdict
 from osprotocol._definition.options import approval_config
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.edits import Editable
 from osprotocol._lifecycle.request_checks import (
-    approval_of,
-    approval_request,
     approval_text,
-    check_config,
     check_prompt,
-    input_request,
 )
-from osprotocol._values.json import decode, encode
+from osprotocol._values.json import decode
 from osprotocol._values.large import expanded, large_value_in
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CorruptDatabaseError,
-    InputExpiredError,
-    InvalidTransitionError,
-    InvalidValueError,
     OSProtocolError,
     RunNotFoundError,
     UncommittedRunError,
 )
-from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
@@ -640,21 +632,7 @@ class Execution(Generic[R_co]):
             escalate_to=escalate_to,
             timeout=timeout,
         )
-        check_config(decides)
-        editable, asked = None if edit is None else Editable(edit, shown, payload), message
-        while True:
-            command = approval_request(0, None, None, asked, decides, shown, on_reject, editable)
-            closed = await self._decided(command)
-            approval = approval_of(closed)
-            if editable is None or not approval.approved:
-                return approval
-            try:
-                value = editable.approved(encode(approval.value) + closed._annex)
-                return approval.model_copy(update={"value": value})
-            except InvalidValueError as error:
-                # Someone changed it who had only the schema: ask again, and say why.
-                problems = "; ".join(f"{path}: {problem}" for path, problem in error.problems)
-                asked = f"{message} ({problems})"
+        return await self._gates.approval(message, decides, payload, shown, edit, on_reject)
 
     @overload
     async def wait_for_input(self, prompt: str, *, timeout: float | timedelta | None = None) -> str: ...
@@ -675,35 +653,11 @@ class Execution(Generic[R_co]):
             InputExpiredError: the request expired without an answer.
             InvalidTransitionError: the run has ended.
         """
-        check_prompt(prompt, "prompt of wait_for_input")
-        answers: Codec[Any] = Codec(type, f"answer to {prompt!r}")
-        milliseconds = span_ms(timeout, "wait_for_input.timeout", least=1)
-        command = input_request(0, None, None, prompt, answers, milliseconds)
-        while True:
-            closed = await self._decided(command)
-            if closed.status == "expired":
-                raise InputExpiredError(self.id, prompt, milliseconds)
-            answer = (
-                encode(closed.answer) + closed._annex if closed.large is None else await self._read(closed.large.digest)
-            )
-            try:
-                return answers.load(answer)
-            except InvalidValueError as error:
-                # Someone answered who had only the schema: ask again, and say why.
-                problems = "; ".join(f"{path}: {message}" for path, message in error.problems)
-                command = input_request(0, None, None, f"{prompt} ({problems})", answers, milliseconds)
+        return await self._gates.input(prompt, type, timeout)
 
-    async def _decided(self, command: c.OpenRequest) -> Request:
-        with self._listening() as queue:
-            asked: Request = await self._execute(command)
-            while True:
-                has_ended = self.status.is_final  # before the request is read, which may be decided on the way
-                found = await self._engine.find_request(asked.id)
-                if found.status not in ("open", "cancelled"):
-                    return found
-                if found.status == "cancelled" or has_ended:
-                    raise InvalidTransitionError(self.id, "wait for an answer", self.status.value)
-                await queue.get()
+    @property
+    def _gates(self) -> Gates:
+        return Gates(self._engine, lambda: self._update, self._listening, self._execute, self._read)
 
     def __repr__(self) -> str:
         return f"<execution {self.id} {self.status.value}>"

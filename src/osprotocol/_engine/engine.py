@@ -9,7 +9,6 @@ import sys
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from hashlib import sha256
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -25,6 +24,7 @@ from osprotocol._engine.runs.start import accept, accept_many, accept_within
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
+from osprotocol._engine.views.large_values import read_parts
 from osprotocol._engine.views.lists import RequestPage, RunPage, last_prunable_key, prunable_keys
 from osprotocol._engine.views.lookup import Find, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader
@@ -50,7 +50,6 @@ from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import message_scope, messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
-from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
@@ -70,7 +69,6 @@ from osprotocol.engine import (
     operating_system_user,
 )
 from osprotocol.errors import (
-    CorruptDatabaseError,
     EngineClosedError,
     InvalidOptionError,
     InvalidTransitionError,
@@ -79,7 +77,6 @@ from osprotocol.errors import (
     RequestNotFoundError,
     RunNotFoundError,
     StoreError,
-    ValueNotFoundError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -102,12 +99,6 @@ _SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pa
 
 def _load(key: int, reader: Reader) -> RunState | None:
     return reader.load(key)
-
-
-def _read_part(digest: str, number: int, reader: Reader) -> bytes | None:
-    """Return one part of a large value; None after the last."""
-    part: bytes | None = scalar(reader.rows("value_part", (digest, number)))
-    return part
 
 
 class EmbeddedEngine:
@@ -581,18 +572,8 @@ class EmbeddedEngine:
         return await self.readers.read(lambda reader: with_whole_value(reader, holder))
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
-        key, number, read = (await self.find(run_id)).key, 0, sha256()
-        if not await self.readers.read_small(lambda reader: reader.rows("find_use", (key, digest))):
-            raise ValueNotFoundError(run_id, digest)
-        while True:
-            found = await self.readers.read(partial(_read_part, digest, number))
-            if found is None:
-                break
-            read.update(found)
-            yield found
-            number += 1
-        if read.hexdigest() != digest:
-            raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged, or was deleted meanwhile")
+        async for part in read_parts(self.readers, await self.find(run_id), digest):
+            yield part
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
         return await read_file(self, await self.find_request(request_id), digest)
