@@ -465,14 +465,30 @@ async def side_by_side(run):
     return await run.host(everyone())
 
 
-@suite.program(
+_pool_program = suite.program(
     "Agents side by side",
     lambda prompt: prompt.users[0].partition(" ")[0],
     parallel=True,
     normalize=lambda body: re.sub(r"at \d+", "at", body),
     expected=[("a", "a"), ("b", "b"), ("c", "c"), ("d", "d")],
 )
+
+
+@_pool_program
 async def pool_of_workers(run):
+    """Without keys, workers can take each other's jobs once all jobs have a record."""
+    answers = await _pool(run, lambda call, key: call, swaps=Path("finished").exists())
+    Path("finished").touch()
+    return answers
+
+
+@_pool_program
+async def pool_of_workers_with_keys(run):
+    """With keys, also after a kill in the middle of a job."""
+    return await _pool(run, run.host, swaps=not is_first_pass())
+
+
+async def _pool(run, host, swaps):
     agent, answers = agent_of(run), []
 
     async def work(jobs, is_late):
@@ -480,14 +496,14 @@ async def pool_of_workers(run):
             await asyncio.sleep(0)
         while not jobs.empty():
             job = jobs.get_nowait()
-            answers.append((job, (await agent.run(f"{job} at {time.time_ns()}")).output))
+            answers.append((job, (await host(agent.run(f"{job} at {time.time_ns()}"), key=job)).output))
 
     async def pool():
         jobs = asyncio.Queue()
         for job in "abcd":
             jobs.put_nowait(job)
         async with asyncio.TaskGroup() as group:
-            group.create_task(work(jobs, is_late=not is_first_pass()))
+            group.create_task(work(jobs, is_late=swaps))
             group.create_task(work(jobs, is_late=False))
 
     await run.host(pool())
