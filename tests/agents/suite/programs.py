@@ -149,9 +149,9 @@ class Run:
         if self.ctx is not None:
             await self.ctx.wait_for_approval(GO_ON)
 
-    async def host(self, code: Awaitable[Any]) -> Any:
+    async def host(self, code: Awaitable[Any], key: str | None = None) -> Any:
         """Await the code; in the workflow, with ``ctx.host``."""
-        return await (code if self.ctx is None else self.ctx.host(code))
+        return await (code if self.ctx is None else self.ctx.host(code, key=key))
 
     def decide(self, tool: str, arguments: dict[str, Any]) -> Any:
         """With the framework alone: what people say about a call of a tool."""
