@@ -119,6 +119,7 @@ class Filter:
         failure: id of a reason; runs that failed for it.
         oldest_first: the order of a list. Only an engine that has the database itself supports it.
         workflows: the runs of these only; None means all, and empty means none. Supported likewise.
+        retrying: only those whose snapshot has `retrying`.
     """
 
     status: tuple[RunStatus, ...] = ()
@@ -135,6 +136,7 @@ class Filter:
     failure: str | None = None
     oldest_first: bool = False
     workflows: frozenset[str] | None = None
+    retrying: bool = False
 
 
 def page_size(limit: int, option: str = "limit") -> int:

@@ -360,6 +360,16 @@ class Execution(Generic[R_co]):
         """
         await self._execute(c.Resume(by or self._engine.person))
 
+    async def retry_now(self, *, by: str | None = None) -> None:
+        """Skip the delay before the next try of the run, or of each of its steps that is retrying.
+
+        It adds no try, and shortens no sleep. For a run that has failed, use `retry`. Survives a crash: yes.
+
+        Raises:
+            InvalidTransitionError: the run is not retrying, or is paused.
+        """
+        await self._execute(c.RetryNow(by or self._engine.person))
+
     async def cancel(
         self, reason: str | None = None, *, by: str | None = None, graceful: bool | None = None
     ) -> Literal["cancelled", "cancelling"]:

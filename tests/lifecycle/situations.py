@@ -216,6 +216,7 @@ FINAL = ("completed", "failed", "cancelled")
 PEOPLE: dict[str, Callable[[Story], c.Command]] = {
     "pause": lambda story: c.Pause("ann"),
     "resume": lambda story: c.Resume("ann"),
+    "retry now": lambda story: c.RetryNow("ann"),
     "cancel": lambda story: c.Cancel("ann"),
     "cancel immediately": lambda story: c.Cancel("ann", graceful=False),
     "approve": lambda story: c.Vote("ann", True),

@@ -153,6 +153,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             "The run was paused. Steps that are running finish.", _BY, {"data": {"by": "ann", "reason": "lunch"}}
         ),
         "run.pause-settled": Sample("The last running step of a paused run ended.", {}, {"status": "awaiting"}),
+        "run.delay-skipped": Sample("Somebody chose to retry now.", {"by": "who"}, {"data": {"by": "ann"}}),
         "run.resumed": Sample("The run was resumed.", {"by": "who"}, {"status": "in-progress", "data": {"by": "ann"}}),
         "run.cancel-asked": Sample(
             "The run was cancelled, and `before_cancel` decides.", _BY, {"data": {"by": "ann", "reason": "not needed"}}

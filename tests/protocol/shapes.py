@@ -14,7 +14,7 @@ from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.request import Approval, Delegation, Request, Response
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunStatus
-from osprotocol.protocol.snapshot import ErrorInfo, ExecutionProgress, Origin, RunSnapshot, Spending, Waiting
+from osprotocol.protocol.snapshot import ErrorInfo, ExecutionProgress, Origin, Retrying, RunSnapshot, Spending, Waiting
 from osprotocol.protocol.timeout import Timeout
 
 # Microseconds and another time zone: the wire has milliseconds and UTC.
@@ -88,6 +88,8 @@ SHAPES: dict[str, Wire | Options] = {
     "event": EVENT,
     "event-bare": Event(run_id="r1", number=1, cursor=1, type="run.progress", at=BEGAN),
     "log-line": LINE,
+    "retrying": Retrying(step="load", failures=2, error=ErrorInfo(type="OSError", message="down"),
+                         since=BEGAN, next_at=BEGAN),
     "origin": Origin(kind="retry", run_id="r0"),
     "page-of-requests": Page[Request](items=(REQUEST,)),
     "page-of-runs": Page[RunSnapshot](items=(SNAPSHOT,), next_cursor="41"),

@@ -14,7 +14,7 @@ from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.events import BulkResult
 from osprotocol.protocol.snapshot import RunSnapshot
 
-ORDERED = ("retry", "resume")
+ORDERED = ("retry", "resume", "retry-now")
 """The actions that go oldest first."""
 PAUSING = "pausing; running steps finish first"
 

@@ -94,7 +94,7 @@ _OBSERVE_WORKERS_S = 600.0
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
 _PRUNE_AT_ONCE = 100
-_SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume)
+_SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume, c.RetryNow)
 
 
 def _load(key: int, reader: Reader) -> RunState | None:

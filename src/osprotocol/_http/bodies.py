@@ -120,9 +120,9 @@ def body_of(shape: Wire) -> bytes:
 
 def bulk_body(run_ids: Sequence[str], command: c.Steering) -> bytes:
     """Body of a bulk action on named runs."""
-    action = {c.Cancel: "cancel", c.Pause: "pause", c.Resume: "resume", c.RetryRun: "retry"}[type(command)]
+    actions = {c.Cancel: "cancel", c.Pause: "pause", c.Resume: "resume", c.RetryRun: "retry", c.RetryNow: "retry-now"}
     options = {name: value for name, value in command._asdict().items() if name in ("reason", "graceful", "again")}
-    return encode({"action": action, "runIds": run_ids, **options}).encode()
+    return encode({"action": actions[type(command)], "runIds": run_ids, **options}).encode()
 
 
 def take_over_body(kind: str, after_step: str | None, again: bool) -> bytes:
@@ -141,6 +141,8 @@ def request_of_command(run_id: str, command: c.Command) -> tuple[str, bytes]:
             return run_path(run_id, "/pause"), body_of(ReasonBody(reason=command.reason))
         case c.Resume(following=False):
             return run_path(run_id, "/resume"), b"{}"
+        case c.RetryNow():
+            return run_path(run_id, "/retry-now"), b"{}"
         case c.Cancel(following=False):
             return run_path(run_id, "/cancel"), body_of(CancelBody(reason=command.reason, graceful=command.graceful))
         case c.OpenRequest(epoch=None):
@@ -224,6 +226,7 @@ def _filter_query(filter: Filter) -> dict[str, Any]:
         "endedAfter": _instant("ended_after", filter.ended_after),
         "endedBefore": _instant("ended_before", filter.ended_before),
         "failure": filter.failure,
+        "retrying": _flag(filter.retrying or None),
     }
 
 

@@ -257,7 +257,7 @@ class HttpEngine:
     async def execute(self, run_id: str, command: c.Command) -> Update:
         path, body = bodies.request_of_command(run_id, command)
         answer = await self.calls.post(path, body, token=await self._token_for(getattr(command, "by", self.person)))
-        if isinstance(command, c.Pause | c.Resume | c.Cancel):  # answered with the run itself
+        if isinstance(command, c.Pause | c.Resume | c.Cancel | c.RetryNow):  # answered with the run itself
             return self._updated(answer, None, 0, reply=True)
         detail = await self.calls.get(bodies.run_path(run_id))
         return self._updated(detail, None, 0, reply=load(Request, answer))

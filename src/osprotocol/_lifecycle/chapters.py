@@ -46,6 +46,7 @@ def _continue_with(transition: Transition, command: ContinueWith) -> None:
         active_since=None,
         timed_out=False,
         deaths=0,
+        retrying=None,
         trace_context=after(transition.state.trace_context),
         owner=None,
         executing=False,

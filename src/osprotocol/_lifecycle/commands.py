@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.eligibility import Eligibility
 from osprotocol._lifecycle.formats import FIRST_FORMAT
@@ -27,6 +27,21 @@ class Entry(NamedTuple):
     value: str | None = None
     at: int | None = None
     title: str | None = None
+
+
+class FailedTry(NamedTuple):
+    """A failure that is followed by another try.
+
+    Attributes:
+        until: when that is due, less the time for which the run had been paused so far.
+        step: None for an attempt of the run.
+        data: has ``attempt`` and ``error``, as its event does.
+    """
+
+    at: int
+    until: int
+    step: str | None
+    data: dict[str, Any]
 
 
 class Claim(NamedTuple):
@@ -93,10 +108,14 @@ class WaitInLine(NamedTuple):
 
 
 class Record(NamedTuple):
-    """An attempt adds to the journal: work was done, which clears the count of deaths."""
+    """An attempt adds to the journal: work was done, which clears the count of deaths.
+
+    `retrying` has the last failure among its steps that are retrying, if any is. None leaves the run as it is.
+    """
 
     epoch: int
     entries: tuple[Entry, ...]
+    retrying: tuple[FailedTry, ...] | None = None
 
 
 class RequireFormat(NamedTuple):
@@ -143,6 +162,7 @@ class Yield(NamedTuple):
     runnable: bool = False
     is_caught_up: bool = False
     keeps_place: bool = False
+    retrying: tuple[FailedTry, ...] | None = None
 
 
 class Activate(NamedTuple):
@@ -227,6 +247,10 @@ class Pause(NamedTuple):
 class Resume(NamedTuple):
     by: str
     following: bool = False
+
+
+class RetryNow(NamedTuple):
+    by: str
 
 
 class Cancel(NamedTuple):
@@ -457,6 +481,7 @@ Command = (
     | ChangeLimit
     | Pause
     | Resume
+    | RetryNow
     | Cancel
     | OpenRequest
     | Vote
@@ -489,5 +514,5 @@ class RetryRun(NamedTuple):
     again_for: tuple[str, ...] = ()
 
 
-Steering = Cancel | Pause | Resume | RetryRun
+Steering = Cancel | Pause | Resume | RetryRun | RetryNow
 """What can be done to many runs at once."""

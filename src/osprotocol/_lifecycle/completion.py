@@ -3,9 +3,19 @@
 from __future__ import annotations
 
 from osprotocol._clock import to_iso
-from osprotocol._lifecycle.commands import AwaitStopped, Cancel, Complete, Continue, EndCancelled, Fail, JudgeCancel
+from osprotocol._lifecycle.commands import (
+    AwaitStopped,
+    Cancel,
+    Complete,
+    Continue,
+    EndCancelled,
+    Fail,
+    FailedTry,
+    JudgeCancel,
+)
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.policy import backoff_us
+from osprotocol._lifecycle.retries import note_failure
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode
 from osprotocol.errors import AlreadyRetriedError
@@ -41,11 +51,12 @@ def fail(transition: Transition, command: Fail) -> None:
         delay = command.after_ms * _US_PER_MS
     for position in (*command.forgotten, *command.offered):
         transition.close_open_requests(position)
+    data = {"attempt": state.attempt, "error": decode(command.error)}
+    note_failure(state, FailedTry(transition.now, transition.now + delay - state.paused_us, None, data))
     number = transition.emit(
         "run.retrying",
         {
-            "attempt": state.attempt,
-            "error": decode(command.error),
+            **data,
             "retryAt": to_iso(transition.now + delay),
             "forgotten": list(command.forgotten),
             "offered": list(command.offered),
@@ -113,6 +124,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
         cancel_reason=reason,
         cancel_deadline=deadline,
         wake_at=None,
+        retrying=None,
     )
     transition.wake(number)
     if state.children_moving or state.children_waiting:

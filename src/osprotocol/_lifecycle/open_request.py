@@ -72,7 +72,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     transition.emit("request.opened", request_event_data(request), position=command.position, name=command.kind)
     transition.events[-1] = transition.events[-1]._replace(digest=command.ask_digest or None)
     if command.release:
-        transition.set(owner=None, executing=False, wake=0)
+        transition.set(owner=None, executing=False, wake=0, retrying=None)
     transition.reply = request
 
 

@@ -9,6 +9,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.eligibility import required_approvals_of
 from osprotocol._lifecycle.labels import visible
+from osprotocol._lifecycle.retries import retry_of
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
@@ -26,6 +27,7 @@ from osprotocol.protocol.snapshot import (
     ErrorInfo,
     ExecutionProgress,
     Origin,
+    Retrying,
     RunSnapshot,
     Spending,
     Waiting,
@@ -127,12 +129,29 @@ def snapshot_of(
         timeout_left_ms=None if left is None else left // 1_000,
         spending=None if spent.is_empty else Spending(**spent._asdict()),
         stuck=stuck,
+        retrying=None if state.retrying is None else retrying_of(state),
         created_at=to_datetime(state.created_at),
         start_at=None if state.attempt or state.is_final else _moment(state.wake_at or state.retry_at),
         started_at=_moment(state.started_at),
         updated_at=to_datetime(state.updated_at),
         ended_at=_moment(state.ended_at),
         error=None if error is None else ErrorInfo(**error),
+    )
+
+
+@reads_stored
+def retrying_of(state: RunState) -> Retrying | None:
+    """The last failed try of a run that retries. A paused run does not."""
+    if state.pause_at is not None or (found := retry_of(state)) is None:
+        return None
+    since, failed = found
+    error = failed.data["error"]
+    return Retrying(
+        step=failed.step,
+        failures=failed.data["attempt"],
+        error=ErrorInfo(**{**error, "message": error["message"].replace(f" (run {state.id})", "")}),
+        since=to_datetime(since),
+        next_at=to_datetime(failed.until + state.paused_us),
     )
 
 

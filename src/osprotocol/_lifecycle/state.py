@@ -98,6 +98,7 @@ class RunState:
         queue: the queue that its start chose; None for that of its workflow, which the code of the workers names.
         expires_at: it is cancelled unless it has begun before then.
         keep_us: how long after its end workers delete it.
+        retrying: its last failed try, until it gets past that; see `retries`.
     """
 
     key: int = 0
@@ -165,6 +166,7 @@ class RunState:
     queue: str | None = None
     expires_at: int | None = None
     keep_us: int | None = None
+    retrying: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:

@@ -133,7 +133,7 @@ class Transition:
             state.epoch += 1
         state.status = status
         state.ended_at = self.now
-        state.owner = state.retry_at = None
+        state.owner = state.retry_at = state.retrying = None
         if state.attempt:  # otherwise it is the scheduled start, which a retry keeps
             state.wake_at = None
         state.executing = False

@@ -45,7 +45,7 @@ _RARE = (
     *("pause_at", "pause_settled_at", "pause_by", "pause_reason", "paused_us", "timed_out", "wake_at", "retry_at"),
     *("cancel", "cancel_at", "cancel_deadline", "cancel_by", "cancel_reason", "successor", "error", "policy"),
     *("progress_current", "progress_total", "progress_message", "line", "placed_at", "limit_source", "chapter"),
-    *("children_moving", "children_waiting", "deaths", "trace_context", "format", "abandoned_step"),
+    *("children_moving", "children_waiting", "deaths", "trace_context", "format", "abandoned_step", "retrying"),
 )
 """Columns of runs that most commits leave alone. Each column that is sent costs both sides about as much as a row."""
 _OPTIONAL = (

@@ -46,6 +46,7 @@ _ACTIONS: dict[type[tuple[object, ...]], str] = {
     c.Start: "run.start",
     c.Pause: "run.pause",
     c.Resume: "run.resume",
+    c.RetryNow: "run.retry-now",
     c.Cancel: "run.cancel",
     c.Vote: "request.vote",
     c.Respond: "request.respond",

@@ -25,6 +25,8 @@ _IS_READY = "{place} IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
 _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at ELSE ready_at + head_start END"
 """The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
+IS_RETRYING = "r.retrying LIKE '[' || r.epoch || ',%' AND r.pause_at IS NULL"
+"""Whether the unfinished run ``r`` is retrying: see _lifecycle/retries.py."""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
   JOIN journal started ON started.run = r.key AND started.number = 1
@@ -92,6 +94,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at") -> dict[s
         "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
         "{in_past_chapter}": IN_PAST_CHAPTER,
         "{ready_since}": _READY_SINCE,
+        "{is_retrying}": IS_RETRYING,
         "{deaths}": DEATHS,
         "{place}": place,
         "{lane}": _LANE,

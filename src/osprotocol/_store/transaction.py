@@ -493,7 +493,8 @@ class Transaction(ABC):
         else:
             self._undo.append((altered, altered.state, len(altered.events), altered.is_rewritten))
             altered.state = state
-        if not light or (before is not None and state.policy is not before.policy):  # the policy records spending
+        # The policy records spending.
+        if not light or (before and (state.policy is not before.policy or state.retrying != before.retrying)):
             altered.is_rewritten = True
             if state.line is not None:
                 self._keys_by_queue.setdefault(state.line, {})[key] = None

@@ -129,6 +129,19 @@ class Alerts:
             cause.error if is_new else None,
         )
 
+    def failed_try(
+        self, run_id: str, workflow: str, step: str | None, number: int, error: dict[str, str], next_at: str
+    ) -> None:
+        """Log each failure of a step or an attempt that will be retried; at INFO if the code asked for that."""
+        if not self.is_silent:
+            what = f"attempt {number}" if step is None else f"try {number} of step {step!r}"
+            why = _one_line(f"{error['type']}: {error['message']}".replace(f" (run {run_id})", ""))
+            _alert(
+                logging.INFO if error["type"] == "RetryLater" else logging.WARNING,
+                {"run_id": run_id, "workflow": workflow, "step": step, "error_type": error["type"]},
+                ("run %s of workflow %r: %s failed: %s; next try at %s", run_id, workflow, what, why, next_at),
+            )
+
     def needs_attention(self, run_id: str, request_id: str, prompt: str, workflow: str | None = None) -> None:
         """Log, once per request, that a run has stopped until a person decides how it continues."""
         if request_id in self._logged:

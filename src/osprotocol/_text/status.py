@@ -5,14 +5,15 @@ Each surface has its own layout and escaping, and takes the words from here.
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Final, assert_never
 
 from osprotocol import _limits
 from osprotocol._lifecycle.eligibility import identity, name_key
-from osprotocol._text.format import count, listed
+from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.protocol.request import Request, Response
 from osprotocol.protocol.run import RunStatus
-from osprotocol.protocol.snapshot import RunSnapshot, Waiting
+from osprotocol.protocol.snapshot import Retrying, RunSnapshot, Waiting
 
 NEEDS_DEVELOPER: Final = "a developer must look at it"
 _WRAPPER_ERRORS: Final = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
@@ -27,7 +28,7 @@ def status_words(run: RunSnapshot) -> str:
     if run.cancelling:
         return "cancelling"
     if run.status is not RunStatus.AWAITING:
-        return run.status.value
+        return "retrying" if run.retrying else run.status.value
     if own_pause(run) is not None:
         return "paused"
     names = sorted({name for wait in run.waiting_on if wait.kind in ("approval", "input") for name in wait.who})
@@ -81,6 +82,18 @@ def awaited(wait: Waiting) -> str:
 def error_text(run: RunSnapshot) -> str:
     """Return why a run failed, without its id; empty if it did not fail."""
     return "" if run.error is None else error_line(run.error.type, run.error.message.replace(f" (run {run.id})", ""))
+
+
+def failed_try(retrying: Retrying) -> str:
+    """Return what failed last, and why: ``try 3 of step sync failed: ConnectionError: refused``."""
+    number, error = retrying.failures, retrying.error
+    what = f"attempt {number}" if retrying.step is None else f"try {number} of step {retrying.step}"
+    return f"{what} failed: {error_line(error.type, error.message)}"
+
+
+def next_try(until: timedelta) -> str:
+    """Return ``next try in 5 min`` or ``next try now``, given the time until it is due."""
+    return f"next try in {rough(until, NEARLY)}" if until >= timedelta(seconds=1) else "next try now"
 
 
 def error_line(type: str, message: str) -> str:

@@ -213,7 +213,7 @@ class BulkBody(ReasonBody):
     """Cancel, pause, resume or retry many runs, chosen either by their ids or by a filter.
 
     Attributes:
-        action: the action.
+        action: the action. ``retry-now`` skips the delay of runs that are retrying; a filter finds only those.
         run_ids: ids of the runs, at most PAGE_SIZE.
         filter: all runs that match this filter. For ``retry`` without a status: failed runs that do not already
             continue as another run.
@@ -223,7 +223,7 @@ class BulkBody(ReasonBody):
         cursor: ``nextCursor`` of the previous response.
     """
 
-    action: Literal["cancel", "pause", "resume", "retry"]
+    action: Literal["cancel", "pause", "resume", "retry", "retry-now"]
     run_ids: tuple[str, ...] | None = Field(default=None, max_length=_limits.PAGE_SIZE)
     filter: FilterBody | None = None
     graceful: bool | None = None

@@ -70,6 +70,24 @@ class ErrorInfo(Wire):
     traceback: str | None = None
 
 
+class Retrying(Wire):
+    """The last failed try of a run that keeps trying.
+
+    Attributes:
+        step: the step that failed; None if an attempt of the whole run did.
+        failures: how often it has failed.
+        error: the last error.
+        since: when the failures began.
+        next_at: when the next try is due. It is past while that try executes or waits for a worker.
+    """
+
+    step: str | None = None
+    failures: int
+    error: ErrorInfo
+    since: Instant
+    next_at: Instant
+
+
 class Origin(Wire):
     """The run that a retry or fork came from."""
 
@@ -121,6 +139,7 @@ class RunSnapshot(Wire):
         timeout_left_ms: milliseconds until the timeout, while its clock is stopped.
         spending: what the run has spent and may spend; None if it has no budget and has spent nothing.
         stuck: why the run does not continue, for example because no running worker has its workflow.
+        retrying: the last error and the next try, while the run or one of its steps retries.
         damaged: a description of the damage if the stored record is damaged, else None.
     """
 
@@ -148,6 +167,7 @@ class RunSnapshot(Wire):
     timeout_left_ms: int | None = None
     spending: Spending | None = None
     stuck: str | None = None
+    retrying: Retrying | None = None
     created_at: Instant
     start_at: Instant | None = None
     started_at: Instant | None = None

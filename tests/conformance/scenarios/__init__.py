@@ -43,6 +43,7 @@ _FILES = (
     "cleanup",
     "timeout",
     "retry",
+    "retry_now",
     "retrying_and_forking",
     "repeating",
     "chapters",

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol._store.directory import eligibility_of, may_answer
 from osprotocol._store.interface import Reader
-from osprotocol._store.queries import ALL_ROWS, IN_PAST_CHAPTER, Dialect, scalar
+from osprotocol._store.queries import ALL_ROWS, IN_PAST_CHAPTER, IS_RETRYING, Dialect, scalar
 from osprotocol._values.json import encode
 from osprotocol.engine import Filter, RequestFilter, page_size
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
@@ -211,6 +211,8 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
         values.append(filter.parent_id)
     if filter.continued is not None:
         where.append("r.successor <> ''" if filter.continued else "coalesce(r.successor, '') = ''")
+    if filter.retrying:
+        where += [_UNFINISHED, IS_RETRYING]
     if filter.children is not None:
         where.append("r.parent IS NOT NULL" if filter.children else "r.parent IS NULL")
     return where, values

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from osprotocol import _limits
-from osprotocol._clock import US_PER_S, Clock
+from osprotocol._clock import US_PER_S, Clock, to_iso
 from osprotocol._engine.views.workers import has_worker, unserved_queue
 from osprotocol._error_log import ErrorLog
 from osprotocol._lifecycle.rules import parse_rules
@@ -77,6 +77,9 @@ class AlertReporter:
                     error, exception = decode(state.error), errors_by_run.get(state.key)
                     cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
                     self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
+                if state.retrying is not None:
+                    for event in (event for event in events if event.type in ("step.retrying", "run.retrying")):
+                        self._report_try(state, event)
                 if state.length > _limits.EVENTS_PER_RUN // 2:
                     for detail in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
                         self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
@@ -88,6 +91,11 @@ class AlertReporter:
         if requests:
             with self._errors.guard("cannot check who may answer a request"):
                 self._check_people(requests)
+
+    def _report_try(self, state: RunState, event: Event) -> None:
+        data = decode(event.value)
+        next_at = data.get("retryAt") or to_iso(data["until"])
+        self._notices.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
 
     def _check_people(self, requests: list[tuple[RunState, RequestState]]) -> None:
         now = self._clock.now()

@@ -57,6 +57,7 @@ class _Item(NamedTuple):
     entry: c.Entry | None = None
     value: Any = None
     until: tuple[int, int] = (0, 0)
+    is_retry: bool = False
 
 
 class Agenda:
@@ -84,24 +85,33 @@ class Agenda:
         heapq.heappush(self._arrived, _Item(moment, next(self._numbers), branch, wait, entry, value))
 
     def add_timer(
-        self, until: int, paused_us: int, event: int, branch: Branch, wait: Wait, entry: c.Entry | None = None
+        self,
+        until: int,
+        paused_us: int,
+        event: int,
+        branch: Branch,
+        wait: Wait,
+        entry: c.Entry | None = None,
+        *,
+        is_retry: bool = False,
     ) -> None:
         """Resolve a wait at `until`, postponed by the time that the run is paused beyond `paused_us`."""
-        moment = Moment(self._end_of(until, paused_us), event)
-        heapq.heappush(self._timers, _Item(moment, next(self._numbers), branch, wait, entry, None, (until, paused_us)))
+        item = _Item(Moment(until, event), next(self._numbers), branch, wait, entry, None, (until, paused_us), is_retry)
+        heapq.heappush(self._timers, self._shifted(item))
 
     def shift(self) -> None:
-        """Postpone the timers after a pause has ended."""
-        self._timers = sorted(
-            item._replace(moment=item.moment._replace(at=self._end_of(*item.until))) for item in self._timers
-        )
+        """Move the timers after a pause has ended, or retry delays were skipped."""
+        self._timers = sorted(map(self._shifted, self._timers))
 
-    def _end_of(self, until: int, paused_us: int) -> int:
+    def _shifted(self, timer: _Item) -> _Item:
+        replay, (until, paused_us) = self._attempt.replay, timer.until
         end = until + self._attempt.state.paused_us - paused_us
-        for began, ended in reversed(self._attempt.replay.pauses):
+        for began, ended in reversed(replay.pauses):
             if end <= ended:  # the timer was due before that pause, but had not been noticed
                 end = max(until, end - (ended - began))
-        return end
+        if timer.is_retry and replay.skipped is not None and replay.skipped.number >= timer.moment.event:
+            end = min(end, replay.skipped.at)
+        return timer if end == timer.moment.at else timer._replace(moment=timer.moment._replace(at=end))
 
     def withdraw(self, branch: Branch, wait: Wait) -> None:
         """Mark a child run as the loser of a `ctx.first`. The race waits for it, but its end time does not count."""

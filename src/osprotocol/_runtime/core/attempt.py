@@ -33,7 +33,7 @@ from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
 from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import ANSWERS, CANCEL, CLEANUP, PAUSES, Replay
+from osprotocol._runtime.replay import ANSWERS, CANCEL, CLEANUP, TIMER_SHIFTS, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 from osprotocol._tasks import start_task
@@ -125,7 +125,7 @@ class Attempt:
         self.timing_out = False
         self.stopping = False
         self._is_run_held = is_run_held(state)
-        self._paused_us = state.paused_us
+        self._timer_shifts = state.paused_us, replay.skipped
         self.seen = state.event
         self.executing = True
         self.root: Branch | None = None
@@ -631,7 +631,7 @@ class Attempt:
         is_caught_up = not (self.runnable or self._deliveries) and self.replay.is_over
         more = bool(self.busy or self._foreign or self._has_more or not is_caught_up)
         wake_at = None if more else self._wake_at
-        return c.Yield(self.epoch, self.seen, wake_at, release=True, runnable=more, is_caught_up=is_caught_up)
+        return c.Yield(self.epoch, self.seen, wake_at, True, more, is_caught_up, retrying=self.out.retrying)
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
         """Unwind the code. If there is a command, send it to release the run."""
@@ -733,13 +733,13 @@ class Attempt:
             replay.size += len(value)
             if value[:1] == " ":
                 replay.note_large(value)
-            if event.type in PAUSES:
-                replay.note_pause(event)
+            if event.type in TIMER_SHIFTS:
+                replay.note_shift(event)
             elif event.type in ANSWERS and (handler := self.answers.get(replay.note_answer(event) or "")):
                 with contextlib.suppress(Unwind):  # the run was stopped meanwhile
                     handler(changes)
-        if state.paused_us != self._paused_us:
-            self._paused_us = state.paused_us
+        if (state.paused_us, replay.skipped) != self._timer_shifts:
+            self._timer_shifts = state.paused_us, replay.skipped
             if self._agenda is not None:
                 self._agenda.shift()
         if state.cancel == "asked" and not self.judging:

@@ -309,7 +309,7 @@ class RunningSteps:
                     step.recorded_progress = step.progress
                     facts.append(step.facts)
                 entry = c.Entry(STEPS_RUNNING, value=encode({"steps": facts}))
-                commands.append((run.key, c.Record(run.epoch, (entry,))))
+                commands.append((run.key, c.Record(run.epoch, (entry,), run.out.retrying)))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
         if self.steps:

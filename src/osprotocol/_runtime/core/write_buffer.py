@@ -12,7 +12,7 @@ from osprotocol._lifecycle.decide import told_late
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.attention import check_length
 from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.replay import LATE
+from osprotocol._runtime.replay import COMPLETIONS, LATE
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import LAST
@@ -54,10 +54,11 @@ class Write(Operation):
 class RecordsWrite(Write):
     """Queued journal records. More can be added until the commit begins."""
 
-    __slots__ = ()
+    __slots__ = ("retrying",)
+    retrying: tuple[c.FailedTry, ...]
 
     def apply(self, transaction: Transaction) -> Any:
-        return transaction.apply(self.buffer.key, c.Record(self.buffer.epoch, tuple(self.command)))
+        return transaction.apply(self.buffer.key, c.Record(self.buffer.epoch, tuple(self.command), self.retrying))
 
 
 class FinalWrite(Write):
@@ -87,7 +88,11 @@ class WriteBuffer:
         durable: the number of the newest commit that has finished.
         is_broken: a commit failed, so every later write is rejected.
         attempt: returns the attempt. A strong reference would be a cycle, which only the garbage collector frees.
+        retrying: the last failure among the steps that are retrying, if any is. Records carry it to the run.
     """
+
+    retrying: tuple[c.FailedTry, ...] = ()
+    _failure_by_position: dict[str | None, c.FailedTry] | None = None
 
     def __init__(self, attempt: Attempt) -> None:
         self.attempt: Callable[[], Attempt] = weakref.ref(attempt)  # type: ignore[assignment]
@@ -121,6 +126,14 @@ class WriteBuffer:
         if self._format < STABLE_REPLAY and data[-1:] in LAST and is_too_new_for_0_2(data):
             self.require_format(STABLE_REPLAY)
 
+    def set_retrying(self, position: str | None, failed: c.FailedTry | None) -> None:
+        """Note that the step at a position is retrying after a failure, or with None that it no longer is."""
+        failures = self._failure_by_position = self._failure_by_position or {}
+        failures.pop(position, None)
+        if failed is not None:
+            failures[position] = failed
+        self.retrying = (next(reversed(failures.values())),) if failures else ()
+
     def record_delivery(self, entry: c.Entry) -> None:
         """Record the delivery of an external outcome. Effects wait for it only if its order could vary."""
         self.record(entry, critical=len(self.attempt().branches) > 1)
@@ -138,11 +151,15 @@ class WriteBuffer:
             raise Unwind
         check_length(attempt)
         attempt.replay.was_idle = False
+        if self.retrying and entry.type in COMPLETIONS:
+            self.set_retrying(entry.position, None)
         if self._recorded is not None and self._round == self._writer.round and self._critical >= critical:
             self._recorded.command.append(entry)
+            self._recorded.retrying = self.retrying
             self.seen = max(self.seen, self._sent * is_seen)
             return self._sent
         recorded = RecordsWrite(self, [entry])
+        recorded.retrying = self.retrying
         self._put(recorded, critical=critical, is_seen=is_seen)
         self._recorded, self._round, self._critical = recorded, self._writer.round, critical
         return self._sent

@@ -6,7 +6,8 @@ import asyncio
 import contextvars
 import sys
 import threading
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, NoReturn
 
@@ -150,6 +151,8 @@ async def execute_step(
     try:
         return await _execute(call, failures)
     finally:
+        if attempt.out.retrying:
+            attempt.out.set_retrying(call.position, None)
         if originals is not None and not attempt.unwinding:
             originals.warn_of_changes(attempt, branch, call.name)
 
@@ -182,11 +185,13 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     begun = None if recorded is None else recorded.begun
     if begun is None and uncertain is None:
         return None
-    await attempt.pass_boundary(branch, durable=False)
     if begun is not None and begun.type == "step.retrying":
         data = decode(begun.value)
-        await _delay(call, data["until"], data["paused"], begun.number)
+        with _retrying(call, begun.at, data):
+            await attempt.pass_boundary(branch, durable=False)
+            await _delay(call, data["until"], data["paused"], begun.number)
         return None
+    await attempt.pass_boundary(branch, durable=False)
     is_transactional = call.definition.options.transaction is not None and has_receipt_key(call)
     if is_transactional and uncertain is None and begun is not None and begun.type == "step.started":
         return None  # its receipt tells whether it had its effect
@@ -500,11 +505,25 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
     data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.state.paused_us}
     if call.key is not None:
         data[KEY] = call.key
-    attempt.out.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
-    paused_us, event = attempt.state.paused_us, attempt.seen + 1
-    await _on_retry(call, retry, error, failures)
-    await _delay(call, until, paused_us, event)
+    with _retrying(call, until - delay, data):
+        attempt.out.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
+        paused_us, event = attempt.state.paused_us, attempt.seen + 1
+        await _on_retry(call, retry, error, failures)
+        await _delay(call, until, paused_us, event)
     return True
+
+
+@contextmanager
+def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
+    """Show a failure on the run during the delay in this block and the next try, unless the step is stopped."""
+    attempt, shown = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
+    failed = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, shown)
+    attempt.out.set_retrying(call.position, failed)
+    try:
+        yield
+    finally:
+        attempt.out.set_retrying(call.position, None)
+    attempt.out.set_retrying(call.position, failed._replace(until=attempt.worker.clock.now() - attempt.state.paused_us))
 
 
 async def _on_retry(call: StepCall, retry: Retry, error: Exception, failures: int) -> None:
@@ -519,5 +538,5 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
     if call.branch.race is None and until + attempt.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
     wait = Wait(loop=attempt.loop)
-    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait)
+    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
     await attempt.outcome(call.branch, call.position, wait)

@@ -120,6 +120,7 @@ CREATE TABLE runs (
   queue TEXT,
   expires_at INTEGER,
   keep_us INTEGER,
+  retrying TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
@@ -343,28 +344,46 @@ CREATE TABLE joined_keys (
 CREATE INDEX joined_keys_run ON joined_keys (run);
 
 -- How many ended runs there are, counted in the commit of each change: nobody looks at all of them to know.
+-- Only the sum of `runs` over all buckets has a meaning. The buckets above 0 are those of DURATION_BOUNDS_S: `timed` runs
+-- have ever ended in each, after `timed_ms` in all. Deleting a run lowers neither.
 CREATE TABLE ended_runs (
   workflow TEXT NOT NULL,
   status TEXT NOT NULL,
   continued INTEGER NOT NULL CHECK (continued BETWEEN 0 AND 1),
+  bucket INTEGER NOT NULL,
   runs INTEGER NOT NULL,
-  PRIMARY KEY (workflow, status, continued)
-) STRICT;
+  timed INTEGER NOT NULL,
+  timed_ms INTEGER NOT NULL,
+  PRIMARY KEY (workflow, status, continued, bucket)
+) STRICT, WITHOUT ROWID;
 CREATE TRIGGER count_accepted AFTER INSERT ON runs WHEN new.ended_at IS NOT NULL BEGIN
-  INSERT INTO ended_runs VALUES (new.workflow, new.status, ifnull(new.successor, '') <> '', 1)
-  ON CONFLICT DO UPDATE SET runs = runs + 1;
+  INSERT INTO ended_runs VALUES (new.workflow, new.status, ifnull(new.successor, '') <> '', 0, 1, 0, 0)
+  ON CONFLICT DO UPDATE SET runs = runs + excluded.runs;
 END;
 CREATE TRIGGER count_changed AFTER UPDATE OF ended_at, successor ON runs
 WHEN new.ended_at IS NOT NULL AND (old.ended_at IS NULL OR ifnull(old.successor, '') <> ifnull(new.successor, ''))
 BEGIN
-  UPDATE ended_runs SET runs = runs - 1 WHERE old.ended_at IS NOT NULL AND workflow = old.workflow
-  AND status = old.status AND continued = (ifnull(old.successor, '') <> '');
-  INSERT INTO ended_runs VALUES (new.workflow, new.status, ifnull(new.successor, '') <> '', 1)
-  ON CONFLICT DO UPDATE SET runs = runs + 1;
+  UPDATE ended_runs SET runs = runs - 1 WHERE old.ended_at IS NOT NULL AND (workflow, status, continued, bucket) = (
+    SELECT workflow, status, continued, bucket FROM ended_runs
+    WHERE workflow = old.workflow AND status = old.status AND continued = (ifnull(old.successor, '') <> '')
+  );
+  INSERT INTO ended_runs VALUES (new.workflow, new.status, ifnull(new.successor, '') <> '', CASE
+    WHEN new.started_at IS NULL OR old.ended_at IS NOT NULL THEN 0
+    WHEN new.ended_at - new.started_at <= 10000 THEN 1 WHEN new.ended_at - new.started_at <= 50000 THEN 2
+    WHEN new.ended_at - new.started_at <= 100000 THEN 3 WHEN new.ended_at - new.started_at <= 250000 THEN 4
+    WHEN new.ended_at - new.started_at <= 500000 THEN 5 WHEN new.ended_at - new.started_at <= 1000000 THEN 6
+    WHEN new.ended_at - new.started_at <= 2500000 THEN 7 WHEN new.ended_at - new.started_at <= 5000000 THEN 8
+    WHEN new.ended_at - new.started_at <= 10000000 THEN 9 WHEN new.ended_at - new.started_at <= 30000000 THEN 10
+    WHEN new.ended_at - new.started_at <= 60000000 THEN 11 WHEN new.ended_at - new.started_at <= 300000000 THEN 12
+    WHEN new.ended_at - new.started_at <= 1800000000 THEN 13 WHEN new.ended_at - new.started_at <= 7200000000 THEN 14
+    WHEN new.ended_at - new.started_at <= 86400000000 THEN 15
+    ELSE 16
+  END, 1, 1, ifnull(max(0, new.ended_at - new.started_at + 500) / 1000, 0))
+  ON CONFLICT DO UPDATE SET runs = runs + 1, timed = timed + 1, timed_ms = timed_ms + excluded.timed_ms;
 END;
 CREATE TRIGGER count_deleted AFTER DELETE ON runs WHEN old.ended_at IS NOT NULL BEGIN
-  UPDATE ended_runs SET runs = runs - 1
-  WHERE workflow = old.workflow AND status = old.status AND continued = (ifnull(old.successor, '') <> '');
+  INSERT INTO ended_runs VALUES (old.workflow, old.status, ifnull(old.successor, '') <> '', 0, -1, 0, 0)
+  ON CONFLICT DO UPDATE SET runs = runs + excluded.runs;
 END;
 
 CREATE TABLE messages (

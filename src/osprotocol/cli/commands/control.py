@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
@@ -136,12 +137,17 @@ async def retry(
     chosen: RunFilter,
     failure: FailureId = None,
     ended_since: EndedSince = None,
+    now: Annotated[bool, typer.Option("--now", help="Instead, skip the delay of runs that are retrying.")] = False,
 ) -> ExitCode:
     """Retry failed or cancelled runs as new runs.
 
     Completed steps are kept, and failed ones run again. Filters find only failed runs that do not already continue as
     another run. For cancelled runs, use --status. 'osp failures' shows first how many runs failed, and why.
     """
+    if now:
+        if again or failure or ended_since:
+            raise CommandError("--now is for runs that have not ended; leave out --again, --failure and --ended-since")
+        return await _steer(session, runs, chosen, c.RetryNow(by or ""), "tries again now")
     chosen.update(ended(failure, ended_since))
     if runs and len(runs) == 1 and not chosen:
         async with session.connect() as client:
@@ -181,6 +187,8 @@ def _matching(client: Client, run_filter: RunFilter, action: c.Steering) -> Asyn
     """Return the runs that match a filter. Without a status in it, only those match that the action is meant for."""
     if isinstance(action, c.RetryRun):
         return runs_of(engine_of(client), to_retry(filter_of(**run_filter), action.again))
+    if isinstance(action, c.RetryNow):
+        return runs_of(engine_of(client), replace(filter_of(**run_filter), retrying=True))
     unfinished = [one for one in RunStatus if not one.is_final]
     return aiter(client.runs(**{"status": unfinished, **run_filter}))
 

@@ -13,7 +13,16 @@ from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
 from osprotocol._tasks import cancel_all
 from osprotocol._text.changes import changes_of, summary
-from osprotocol._text.status import awaited, excluded_from, starters_text, state_text, vote_word
+from osprotocol._text.status import (
+    awaited,
+    error_line,
+    excluded_from,
+    failed_try,
+    next_try,
+    starters_text,
+    state_text,
+    vote_word,
+)
 from osprotocol._values.attachments import attachments_in
 from osprotocol._values.json import encode
 from osprotocol._values.large import WHOLE_BYTES, preview_of
@@ -90,6 +99,9 @@ async def list_runs(
 
     def row(run: RunSnapshot) -> tuple[object, ...]:
         progress = progress_text(run.progress).strip()
+        if run.retrying is not None:
+            error = short(error_line(run.retrying.error.type, run.retrying.error.message))
+            progress = f"{progress} {error}; {next_try(-so_far(run.retrying.next_at))}".strip()
         cells = run.id, run.workflow, state_text(run), progress, when(run.created_at)
         return (*cells, own_title(run)) if has_titles else cells
 
@@ -283,6 +295,8 @@ def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], 
             "Waits for": "; ".join(filter(None, map(_wait_text, run.waiting_on))),
             "Starts": instant(run.start_at) if run.start_at else None,
             "Stuck": run.stuck,
+            "Retrying": run.retrying and failed_try(run.retrying),
+            "Next try": run.retrying and instant(run.retrying.next_at),
             "Damaged": run.damaged,
             "Progress": progress_text(run.progress).strip(),
             "Spent": run.spending,

@@ -58,14 +58,15 @@ class Scope:
         in_deadlock = deadlocks.runs_named_in(run.stuck or "")
         referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_deadlock}
         hidden = {run_id for run_id in referenced if run_id is not None and await self._is_hidden(run_id)}
-        error = self.without_child_errors(run.error)
-        if not hidden and error is run.error:
+        error, retrying = self.without_child_errors((run.error, run.retrying))
+        if not hidden and error is run.error and retrying is run.retrying:
             return run
         changes = {
             "parent_id": None if run.parent_id in hidden else run.parent_id,
             "waiting_on": _visible_waits(run.waiting_on, hidden),
             "stuck": run.stuck if hidden.isdisjoint(in_deadlock) else deadlocks.WITHOUT_NAMES,
             "error": error,
+            "retrying": retrying,
         }
         return run.model_copy(update=changes)
 

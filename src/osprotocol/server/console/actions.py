@@ -9,8 +9,8 @@ from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
-Action = Literal["pause", "resume", "retry", "cancel"]
-ACTIONS: tuple[Action, ...] = ("pause", "resume", "retry", "cancel")
+Action = Literal["pause", "resume", "retry", "retry-now", "cancel"]
+ACTIONS: tuple[Action, ...] = ("pause", "resume", "retry", "retry-now", "cancel")
 
 
 def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
@@ -19,6 +19,8 @@ def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
         return ("retry",)
     if run.status.is_final or run.cancelling:
         return ()
+    if run.retrying is not None:
+        return ("pause", "retry-now", "cancel")
     return ("resume", "cancel") if is_paused(run) else ("pause", "cancel")
 
 
@@ -46,6 +48,8 @@ def result_word(action: Action, run: RunSnapshot) -> str:
             return "resumed"
         case "retry":
             return "retried"
+        case "retry-now":
+            return "woken"
 
 
 def rejection_text(code: str | None, message: str, run_id: str) -> str:

@@ -51,6 +51,7 @@ NOTICES = {
     "cancelled": "Cancelled.",
     "cancelling": "Cancelling. Its cleanup is running.",
     "retried": "This is the new run. It keeps the completed steps of the old run.",
+    "woken": "The next try begins as soon as a worker is free.",
     "forked": "This is the new run. It keeps the steps that you chose.",
     "started": "Started.",
     "schedule-paused": "Paused. It starts no runs until you resume it.",

@@ -39,7 +39,7 @@ PERIODS = {
 _BOUNDS = ("startedAfter", "startedBefore", "endedAfter", "endedBefore")
 TIMES = ("since", "ended", *_BOUNDS)
 """`since` is the period in which the runs started, `ended` the one in which they ended."""
-FIELDS = ("status", "workflow", "label", "text", "failure", "parent", "children", "continued", *TIMES)
+FIELDS = ("status", "workflow", "label", "text", "failure", "parent", "children", "continued", "retrying", *TIMES)
 _UNSUCCESSFUL = frozenset((RunStatus.FAILED, RunStatus.CANCELLED))
 _SHORTEST = timedelta(milliseconds=1)
 
@@ -69,7 +69,8 @@ def selected(asked: QueryParams, now: datetime) -> Filter:
         started_before=_moment("startedBefore", given),
         ended_after=_moment("endedAfter", given) or _beginning("ended", given, now),
         ended_before=_moment("endedBefore", given),
-        children=None if given["children"] or found.text or found.parent_id else False,
+        children=None if given["children"] or given["retrying"] or found.text or found.parent_id else False,
+        retrying=bool(given["retrying"]),
         continued=False if is_unsuccessful and not given["continued"] else None,
     )
 

@@ -95,6 +95,8 @@ async def steer_named(
 
 
 def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.Steering:
+    if body.action == "retry-now":
+        return c.RetryNow(by)
     if body.action in ORDERED:
         return c.RetryRun(by, body.again, tuple(again)) if body.action == "retry" else c.Resume(by)
     return c.Cancel(by, body.reason, body.graceful) if body.action == "cancel" else c.Pause(by, body.reason)
@@ -111,7 +113,7 @@ def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
 
 async def _found(here: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
     given = dict(body.filter or FilterBody())
-    chosen = Filter(parent_id=given.pop("parent"), **given)
+    chosen = Filter(parent_id=given.pop("parent"), retrying=body.action == "retry-now", **given)
     if body.action == "retry":
         chosen = to_retry(chosen, body.again)
     is_ordered = body.action in ORDERED

@@ -6,6 +6,7 @@ import asyncio
 import re
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from dataclasses import replace
 from typing import Annotated, Any
 
 from fastapi import Depends, Query, Request
@@ -162,9 +163,11 @@ async def _chosen(
     failure: Annotated[
         str | None, Query(description="Only runs that failed for this reason: the ``id`` of a ``Failure``.")
     ] = None,
+    retrying: Annotated[bool, Query(description="Only runs that are retrying.")] = False,
 ) -> Filter:
     started, ended = (started_after, started_before), (ended_after, ended_before)
-    return filter_of(status, workflow, label, text, *started, parent, *ended, failure, continued, children)
+    chosen = filter_of(status, workflow, label, text, *started, parent, *ended, failure, continued, children)
+    return replace(chosen, retrying=retrying)
 
 
 Chosen = Annotated[Filter, Depends(_chosen)]
@@ -275,6 +278,8 @@ async def _steered(here: ScopedState, call: Call[Any], run_id: str, body: BulkBo
             await execution.cancel(body.reason, by=here.who.name, graceful=body.graceful)
         elif body.action == "pause":
             await execution.pause(body.reason, by=here.who.name)
+        elif body.action == "retry-now":
+            await execution.retry_now(by=here.who.name)
         else:
             await execution.resume(by=here.who.name)
         return await _now(here, execution.id)
@@ -296,6 +301,12 @@ async def pause_run(run_id: str, here: Here, who: Steerer, call: Reason) -> Resp
 async def resume_run(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
     """Resume a paused run. Open requests stay open."""
     return await _steered(here, call, run_id, BulkBody(action="resume"))
+
+
+@router.post("/runs/{run_id}/retry-now", responses=responses_of(RunDetail, *_STEERING))
+async def retry_run_now(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
+    """Skip the delay before the next try of a run that is retrying."""
+    return await _steered(here, call, run_id, BulkBody(action="retry-now"))
 
 
 @router.post("/runs/{run_id}/cancel", responses=responses_of(RunDetail, *_STEERING, e.CancelVetoedError))

@@ -140,7 +140,7 @@ def _applicable(chosen: Filter, action: Action) -> Filter:
     if action == "retry":
         return to_retry(chosen)
     going = tuple(status for status in chosen.status or _UNFINISHED if not status.is_final)
-    return replace(chosen, status=going or _UNFINISHED)
+    return replace(chosen, status=going or _UNFINISHED, retrying=chosen.retrying or action == "retry-now")
 
 
 async def _portion(

@@ -29,7 +29,7 @@ from osprotocol.server.state import Here, ScopedState
 router = page_router()
 
 Reader = Annotated[Principal, allow(Permission.READ)]
-Action = Literal["pause", "resume", "cancel", "retry", "fork"]
+Action = Literal["pause", "resume", "cancel", "retry", "retry-now", "fork"]
 
 
 @router.get("/runs/{run_id}")
@@ -152,6 +152,9 @@ async def steer(
                     done = await execution.cancel(reason, by=who.name, graceful=False if values["force"] else None)
                 case "retry":
                     there, done = (await execution.retry(again=bool(values["again"]))).id, "retried"
+                case "retry-now":
+                    await execution.retry_now(by=who.name)
+                    done = "woken"
                 case "fork":
                     there, done = (await execution.fork(values["after_step"] or None)).id, "forked"
                 case _:

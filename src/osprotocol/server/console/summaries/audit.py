@@ -62,6 +62,7 @@ _VERB_BY_ACTION = {
     "run.start": "started",
     "run.pause": "paused",
     "run.resume": "resumed",
+    "run.retry-now": "skipped the retry delay of",
     "run.cancel": "cancelled",
     "run.retry": "retried",
     "run.fork": "forked",

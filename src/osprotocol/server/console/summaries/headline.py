@@ -7,7 +7,15 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._text.format import NEARLY, count, listed, rough
-from osprotocol._text.status import NEEDS_DEVELOPER, awaited, missing_answers, own_pause, with_reason
+from osprotocol._text.status import (
+    NEEDS_DEVELOPER,
+    awaited,
+    failed_try,
+    missing_answers,
+    next_try,
+    own_pause,
+    with_reason,
+)
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
@@ -52,6 +60,9 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         return _paused(pause, timeline, more, now)
     if run.stuck:
         return Headline("This run is stuck", (run.stuck, *more))
+    if run.retrying is not None:
+        failed, upcoming = failed_try(run.retrying), next_try(run.retrying.next_at - now)
+        return Headline(f"Retrying, {upcoming}", (failed[0].upper() + failed[1:], *more))
     if run.status is RunStatus.PENDING:
         return Headline(_pending(run, now))
     if run.status is RunStatus.AWAITING:

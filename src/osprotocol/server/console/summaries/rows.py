@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._text.format import count
-from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_text, with_reason
+from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_line, error_text, with_reason
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
@@ -45,6 +45,8 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
         return RowDetail(run.stuck.partition(";")[0], is_bad=True)
     if run.status is RunStatus.PENDING and run.start_at is not None:
         return RowDetail("starts", since=run.start_at)
+    if run.retrying is not None:
+        return RowDetail(cause_in(error_line(run.retrying.error.type, run.retrying.error.message)), is_bad=True)
     if not run.waiting_on:
         return RowDetail()
     requests = [wait for wait in run.waiting_on if wait.kind in _REQUEST_KINDS]
