@@ -22,7 +22,7 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
         osprotocol,
         ("workflow", "step", "task", "lifespan", "on_start", "around_step", "Workflow", "Step", "Task", "Run"),
     ),
-    ("Inside a workflow", osprotocol, ("current_context", "Context")),
+    ("Inside a workflow", osprotocol, ("current_context", "Context", "Call")),
     ("Inside a step", osprotocol, ("current_step", "CurrentStep", "StepCodec")),
     ("Connect", osprotocol, ("connect", "run")),
     ("Without an event loop", osprotocol, ("blocking", "start", "BlockingClient", "BlockingExecution")),

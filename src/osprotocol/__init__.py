@@ -10,7 +10,7 @@ from osprotocol._run import Run
 from osprotocol._version import __version__
 from osprotocol.codec import StepCodec
 from osprotocol.connect import connect, run
-from osprotocol.context import Context, CurrentStep, current_context, current_step
+from osprotocol.context import Call, Context, CurrentStep, current_context, current_step
 from osprotocol.errors import OSProtocolError, TerminalError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.budget import Budget
@@ -39,6 +39,7 @@ __all__ = [
     "BlockingClient",
     "BlockingExecution",
     "Budget",
+    "Call",
     "Cancel",
     "Client",
     "Context",

@@ -7,7 +7,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._definition import transactions
 from osprotocol._lifecycle.labels import visible
@@ -39,6 +39,24 @@ class OneArgument(Protocol[T_contra, R_co]):
 
     def create_run(self, item: T_contra, /) -> Run[R_co]:
         """See `Workflow.create_run`."""
+
+
+class Call(ABC, Generic[T]):
+    """A call that the run has read with `Context.wait_for_call`. Answer it once, in the workflow's own code.
+
+    Attributes:
+        value: what the caller sent.
+    """
+
+    value: T
+
+    @abstractmethod
+    def reply(self, value: Any = None) -> None:
+        """Let `Execution.call` return a value. Models and dataclasses arrive as dicts."""
+
+    @abstractmethod
+    def reject(self, reason: str) -> None:
+        """Let `Execution.call` raise a `CallError` with this reason. The run continues."""
 
 
 # Users subclass this and `CurrentStep` in their tests, so a method that a release lacked must not be abstract.
@@ -462,6 +480,36 @@ class Context(ABC):
 
         Raises:
             InputExpiredError: no message arrived in time.
+        """
+        raise NotImplementedError
+
+    @overload
+    async def wait_for_call(self, name: str, *, timeout: float | timedelta | None = None) -> Call[Any]: ...
+    @overload
+    async def wait_for_call(
+        self, name: str, type: type[T] | TypeAdapter[T], *, timeout: float | timedelta | None = None
+    ) -> Call[T]: ...
+    async def wait_for_call(self, name: str, type: Any = Any, *, timeout: float | timedelta | None = None) -> Call[Any]:
+        """Wait for the oldest call of this name that the run has not read. A waiting run needs no process.
+
+        Args:
+            name: the name passed to `Execution.call`.
+            type: the type of the value. A call that does not fit fails for its caller, and the run waits on.
+            timeout: seconds, or a timedelta, to wait. Default: no limit.
+
+        Raises:
+            InputExpiredError: no call arrived in time.
+        """
+        raise NotImplementedError
+
+    def publish(self, /, **values: Any) -> None:
+        """Set values in the state that `Execution.state` reads. Other names keep theirs.
+
+        Each value is copied as it is now. You can add or remove a `publish` while runs wait.
+
+        Raises:
+            InvalidValueError: a value has no JSON form.
+            LimitExceededError: a value is larger than PAYLOAD_BYTES.
         """
         raise NotImplementedError
 

@@ -19,7 +19,7 @@ from osprotocol import _limits
 from osprotocol._lifecycle.commands import Command, Steering
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
-from osprotocol.errors import InvalidOptionError
+from osprotocol.errors import InvalidOptionError, NotSupportedError
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
@@ -355,6 +355,14 @@ class Engine(Protocol):
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
         """Send a message to the runs that wait for it, now or later, or to one run; gives how many had waited."""
+
+    async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
+        """Send a call to a run, and return JSON of the reply. If this is cancelled, the call stays."""
+        raise NotSupportedError("call", self.name)
+
+    async def state(self, run_id: str) -> bytes:
+        """JSON of what a run has published."""
+        raise NotSupportedError("state", self.name)
 
     async def schedules(self) -> list[ScheduleInfo]:
         """Every schedule, by name."""

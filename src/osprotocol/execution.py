@@ -24,7 +24,7 @@ from pydantic import TypeAdapter
 from osprotocol import _compat, _limits
 from osprotocol._client.attend import Attending
 from osprotocol._client.gates import Gates
-from osprotocol._client.responder import Responder, check_text, execute, message_of
+from osprotocol._client.responder import Responder, call_of, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
 from osprotocol._client.verdict import Verdict
 from osprotocol._definition.options import approval_config
@@ -43,6 +43,7 @@ from osprotocol.errors import (
     RunNotFoundError,
     UncommittedRunError,
 )
+from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
@@ -210,6 +211,28 @@ class Execution(Generic[R_co]):
             InvalidAnswerError: the run is waiting for this message, but the value does not fit its type.
         """
         return await self._engine.send(message_of(name, value, "", id, by), self.id) > 0
+
+    async def call(
+        self, name: str, value: Any = None, *, timeout: float | timedelta | None = None, id: str | None = None
+    ) -> Any:
+        """Call the run, and return its reply once that is durable. The run reads it with `Context.wait_for_call`.
+
+        Args:
+            name: name of the call.
+            value: what the run receives.
+            timeout: seconds, or a timedelta, to wait. An unread call is then withdrawn. Default: no limit.
+            id: your own id. The run reads a call with the same name and id once, and repetitions get the same answer.
+
+        Raises:
+            CallError: the call was rejected, had a wrong type or timed out, or the run ended without replying.
+        """
+        timeout_ms = span_ms(timeout, "call.timeout", least=1)
+        reply = await self._engine.call(self.id, call_of(name, value, id), timeout_ms and timeout_ms / 1_000)
+        return Codec[Any](Any, "reply").load(reply)
+
+    async def state(self) -> dict[str, Any]:
+        """Return what the run has set with `Context.publish`. This needs no worker, and works after the run's end."""
+        return Codec[dict[str, Any]](Any, "state").load(await self._engine.state(self.id))
 
     async def refresh(self) -> Execution[R_co]:
         """Read the current state of the run from the database or server."""

@@ -56,6 +56,7 @@ SAMPLES: tuple[e.OSProtocolError, ...] = (
     e.ChildFailedError("3k2m9q", "build", "failed", "ValueError", "no such file", "2"),
     e.PartialFailureError(RUN, 5, ((1, "'bob'", "ConnectionError: no answer"), (3, "'dora'", "ValueError: no card"))),
     e.InputExpiredError(RUN, "Title?", 60_000),
+    e.CallError(RUN, "add", "rejected", "sold out", True),
     e.BudgetExceededError(RUN, "research", "$5.02 of $5.00"),
     e.ApprovalRejectedError(RUN, "rejected", "not this year"),
     e.CancelVetoedError(RUN),

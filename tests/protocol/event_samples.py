@@ -377,6 +377,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {
                 "value": "the answer, the message, or the approved payload if approvers could change it",
                 "expired": "true if none came in time",
+                "message": "the number of a call",
                 "approved, reason, approvedBy, timestamp, outcome, responses, runId": "of an approval",
             },
             {"key": "5", "name": "input", "data": {"expired": False, "value": "A title"}},
@@ -447,6 +448,19 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             "`ctx.patched(name)` returned `True`. Names that begin with `osprotocol ` are internal.",
             {},
             {"key": "2", "name": "check"},
+        ),
+        "state.published": Sample(
+            "`ctx.publish` changed the value of `name`.",
+            {"value": "the new value", "schema": "marks its declared secrets, if it has any"},
+            {"name": "cart", "data": {"value": ["tea"]}},
+        ),
+        "call.answered": Sample(
+            "The call `name` is over. Only its caller gets the reply.",
+            {
+                "message": "the number of the call",
+                "outcome": "`replied`, `rejected`, `invalid`, `ended` or `withdrawn`",
+            },
+            {"name": "add", "data": {"message": 7, "outcome": "replied"}},
         ),
         "run.near-limit": Sample(
             "The run has 80 % of the events that it may have.",

@@ -13,7 +13,7 @@ from osprotocol._blocking.routes import Route
 from osprotocol.errors import ForkedProcessError
 
 _LIFECYCLE: Final = ("open", "close", "crash")
-_WAITING: Final = ("wait", "wait_for_approval", "wait_for_input", "cancel", "cancel_many")
+_WAITING: Final = ("wait", "call", "wait_for_approval", "wait_for_input", "cancel", "cancel_many")
 """The methods that return only when a run has moved."""
 _END: Final[Any] = object()
 

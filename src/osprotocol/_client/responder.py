@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from osprotocol import _compat, _limits
-from osprotocol._ids import check_name, typed_id
+from osprotocol._ids import Ids, check_name, typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
@@ -19,6 +19,7 @@ from osprotocol.engine import Engine, Message, Update
 from osprotocol.errors import (
     CorruptDatabaseError,
     InvalidAnswerError,
+    InvalidOptionError,
     InvalidValueError,
     LimitExceededError,
     RequestClosedError,
@@ -67,6 +68,15 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
     """
     text = dump_untyped(value, f"message {name!r}", "message")
     return Message(check_name(name, "message name"), text, str(key), id, by)
+
+
+def call_of(name: str, value: Any, id: str | None, by: str | None = None) -> Message:
+    """As `message_of`, for a call. It always has an id, so that it can be sent again."""
+    most = _limits.IDEMPOTENCY_KEY_CHARACTERS
+    if id is not None and not 0 < len(id := str(id)) <= most:
+        raise InvalidOptionError("call.id", f"must have 1 to {most} characters, not {len(id)}")
+    id = id or f"{Ids().bits(128):032x}"
+    return Message(check_name(name, "call name"), dump_untyped(value, f"call {name!r}", "message"), "", id, by)
 
 
 class Responder:

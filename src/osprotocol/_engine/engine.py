@@ -17,6 +17,7 @@ from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
 from osprotocol._engine.backend import Backend
 from osprotocol._engine.bulk import BulkAction
 from osprotocol._engine.change_router import ChangeRouter
+from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
@@ -40,7 +41,6 @@ from osprotocol._engine.worker.membership import Membership, evict, reap_dead
 from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._error_log import ErrorLog
 from osprotocol._exit import process_exit
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
@@ -50,12 +50,13 @@ from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import message_scope, messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
+from osprotocol._store.published import read_state
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.provider import API
-from osprotocol._values.large import is_large, placeholder_for
+from osprotocol._values.large import is_large
 from osprotocol.engine import (
     EventHead,
     Filter,
@@ -172,6 +173,7 @@ class EmbeddedEngine:
             on_deleted=self._key_by_id.clear,
         )
         self.store.interest = self.router
+        self._messenger = Messenger(self.readers, self.writer, self.router, self.clock, self._check_open)
         self.database = Database(
             self.store,
             self.readers,
@@ -407,20 +409,15 @@ class EmbeddedEngine:
         return BulkAction(self.writer, self.router, self.clock, self.ids, command).results(self.readers, run_ids, find)
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
-        who, by = acting.get(), message.by or self.person
-        check_person(by)
-        if is_large(message.value):
-            message = message._replace(value=placeholder_for(message.value.encode()))
-            self.writer.has_large = True
-        self._check_open()
-        send = partial(messages.send) if run_id is None else partial(messages.send_to, key=await self._key_of(run_id))
-        received, outcome = await self.writer.execute(
-            lambda one: (send(one, message=message, by=by, who=who), message_scope.forget_old(one)), force_sync=True
-        )
-        if outcome == "stale":
-            with ErrorLog().guard("cannot delete old messages"):  # this one is sent
-                await message_scope.renew(self.readers, self.writer, self.clock.now())
-        return received
+        key = None if run_id is None else await self._key_of(run_id)
+        return await self._messenger.send(message._replace(by=message.by or self.person), key)
+
+    async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
+        call = call._replace(by=call.by or self.person)
+        return await self._messenger.call(await self._key_of(run_id), run_id, call, timeout_s)
+
+    async def state(self, run_id: str) -> bytes:
+        return await self.readers.read(partial(read_state, key=(await self.find(run_id)).key))
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._yield_to_loop()

@@ -102,6 +102,12 @@ def message_body(message: Message) -> bytes:
     return encode(told).encode()[:-1] + b',"value":' + message.value.encode() + b"}"
 
 
+def call_body(call: Message, timeout_ms: int | None) -> bytes:
+    """Body of a call."""
+    fields = {"name": call.name, "id": call.id, "timeoutMs": timeout_ms}
+    return f'{encode(fields)[:-1]},"value":{call.value}}}'.encode()
+
+
 def schedule_body(new: NewSchedule) -> bytes:
     """Body of a schedule."""
     told = {"name": new.name, "rule": new.rule, "zone": new.zone, "overlap": new.overlap}

@@ -13,7 +13,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from urllib.parse import quote
 
 from osprotocol import _limits
-from osprotocol._clock import Clock, SystemClock, to_datetime
+from osprotocol._clock import Clock, SystemClock, monotonic_s, to_datetime
 from osprotocol._error_log import ErrorLog, is_refusal
 from osprotocol._http import bodies
 from osprotocol._http.address import Address, Token
@@ -28,6 +28,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._tasks import cancel_all, start_task
 from osprotocol._text.alerts import Alerts
+from osprotocol._values.json import encode
 from osprotocol.engine import (
     EventHead,
     Filter,
@@ -287,6 +288,20 @@ class HttpEngine:
         path = "/messages" if run_id is None else bodies.run_path(run_id, "/messages")
         token = await self._token_for(message.by or self.person)
         return int((await self.calls.post(path, bodies.message_body(message), token=token))["runs"])
+
+    @_asking
+    async def call(self, run_id: str, call: Message, timeout_s: float | None) -> bytes:
+        began_s = monotonic_s()
+        while True:
+            left_ms = None if timeout_s is None else max(1, round(1_000 * (began_s + timeout_s - monotonic_s())))
+            found = await self.calls.post(bodies.run_path(run_id, "/calls"), bodies.call_body(call, left_ms))
+            if not found["pending"]:
+                return f"{encode(found['result'])}{found.get(ANNEX, '')}".encode()
+
+    @_asking
+    async def state(self, run_id: str) -> bytes:
+        found = await self.calls.get(bodies.run_path(run_id, "/state"))
+        return f"{encode(found['state'])}{found.get(ANNEX, '')}".encode()
 
     @_asking
     async def schedules(self) -> list[ScheduleInfo]:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.message_scope import prefetch_scopes, scope_of
 from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.reader import Reader
 from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.large import expanded, needs_loading
@@ -28,10 +30,13 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     A repetition, with the same name, key and id, changes nothing.
     """
     transaction.check_reply(who)
+    transaction.lock(topic_of(message.name, message.key))
+    return 0 if _was_sent(transaction, message) else _post(transaction, message, by, who)[1]
+
+
+def _post(transaction: Transaction, message: Message, by: str, who: Acting | None) -> tuple[int, int]:
+    """Store and deliver a new message, whose topic is locked. Returns its number, and how many runs received it."""
     topic, now = topic_of(message.name, message.key), transaction.now
-    transaction.lock(topic)
-    if _was_sent(transaction, message):
-        return 0
     number = _store(transaction, message, by)
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
@@ -40,7 +45,7 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     oldest = {
         request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
     }
-    return sum(_deliver(transaction, request, number, message.value, by) for request in oldest.values())
+    return number, sum(_deliver(transaction, request, number, message.value, by) for request in oldest.values())
 
 
 def _ids_of(message: Message) -> tuple[str, str]:
@@ -85,6 +90,53 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
     if state.origin is not None and _is_repetition(transaction, state, message):
         return 0
     return send(transaction, message, by, who)
+
+
+def send_call(
+    transaction: Transaction, state: RunState, call: Message, by: str, who: Acting | None
+) -> tuple[int | None, bool]:
+    """Send a call, unless it is a repetition or the run has ended. Returns its number, and whether it is new."""
+    call = _addressed(call, state)
+    topic = topic_of(call.name, call.key)
+    transaction.lock(topic)
+    for number, _, event in transaction.rows("sent_call", *_ids_of(call), topic):
+        if event >= 0:
+            return number, False
+        transaction.execute("withdraw_message", number)  # it went to a deleted run that had the same id
+    return (None, False) if state.is_final else (_post(transaction, call, by, who)[0], True)
+
+
+def _addressed(call: Message, state: RunState) -> Message:
+    return call._replace(name=call.name + calls.SUFFIX, key=state.root_of_keys, is_shared=False)
+
+
+def find_call(reader: Reader, state: RunState, call: Message) -> tuple[int | None, str | None]:
+    """Return the number of a call and its answer, as far as they are stored."""
+    call = _addressed(call, state)
+    rows = reader.query("sent_call", *_ids_of(call), topic_of(call.name, call.key))
+    return next(((number, answer) for number, answer, _ in rows), (None, None))
+
+
+def answer_call(transaction: Transaction, key: int, name: str, number: int, answer: str) -> None:
+    """Store the answer to a call. The first one stands, and a fork cannot answer a call to its source."""
+    topic = topic_of(name + calls.SUFFIX, transaction.state(key).root_of_keys)
+    transaction.change_many("answer_message", [(number, topic, answer)])
+    transaction.use_value(-number, answer)
+
+
+def withdraw_call(transaction: Transaction, key: int, name: str, number: int) -> bool:
+    """Withdraw a call unless the run or a retry of it has it, and return whether it is gone. Its id is free again."""
+    state = transaction.state(key)
+    transaction.lock(topic_of(name + calls.SUFFIX, state.root_of_keys))
+    runs = {key, *transaction.keys("runs_from_or_of_seed", state.seed)}
+    if any(transaction.rows("find_taken", run, number) for run in runs):
+        return False
+    transaction.execute("withdraw_message", number)
+    transaction.release_values({digest for (digest,) in transaction.rows("delete_uses", -number)})
+    if not state.is_final:
+        note = calls.answered_data(number, "withdrawn")
+        transaction.apply(key, c.Note(calls.ANSWERED, note, name=name))  # another caller may wait with the same id
+    return True
 
 
 def _is_repetition(transaction: Transaction, state: RunState, message: Message) -> bool:
@@ -232,6 +284,11 @@ def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
 
 def _log_skipped(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
     transaction.execute("take_message", request.run, message, None)
+    if (name := request.prompt.removesuffix(calls.SUFFIX)) != request.prompt:
+        transaction.apply(request.run, c.Note(calls.ANSWERED, calls.answered_data(message, "invalid"), name=name))
+        transaction.keep()
+        answer_call(transaction, request.run, name, message, calls.answer_text("invalid", encode(problem)))
+        return
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
     transaction.log(
         LogRow(request.run, transaction.now, "warning", text, transaction.state(request.run).attempt, None, None)

@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Final, assert_never
 
 from osprotocol import _limits
+from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.eligibility import identity, name_key
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.protocol.request import Request, Response
@@ -68,7 +69,7 @@ def awaited(wait: Waiting) -> str:
     """Return what a run waits for, as the object of "waits for": ``message paid``, ``a place, 2 ahead``."""
     match wait.kind:
         case "message":
-            return f"message {wait.prompt}"
+            return f"{'call' if (wait.prompt or '').endswith(calls.SUFFIX) else 'message'} {wait.prompt}"
         case "place":
             return f"a place; run {wait.run_id} has it, {wait.prompt}" if wait.run_id else f"a place, {wait.prompt}"
         case "paused":

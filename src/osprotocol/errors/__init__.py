@@ -17,7 +17,7 @@
     │   ├── IdempotencyConflictError, AlreadyRetriedError, ValueNotFoundError
     │   ├── RunFailedError, RunTimedOutError, RunCancelledError      what `execution.result` raises
     │   ├── StepFailedError, StepTimedOutError, StepCrashedError, ChildFailedError, PartialFailureError
-    │   ├── InputExpiredError, ApprovalRejectedError, BudgetExceededError
+    │   ├── InputExpiredError, ApprovalRejectedError, BudgetExceededError, CallError
     │   ├── CancelVetoedError, FencedError
     │   └── RequestError           about one request of a run
     │       ├── RequestNotFoundError, AmbiguousRequestError, RequestClosedError, StaleRequestError
@@ -58,6 +58,7 @@ from osprotocol.errors.run import AmbiguousRunIdError as AmbiguousRunIdError
 from osprotocol.errors.run import ApprovalRejectedError as ApprovalRejectedError
 from osprotocol.errors.run import AttachmentNotFoundError as AttachmentNotFoundError
 from osprotocol.errors.run import BudgetExceededError as BudgetExceededError
+from osprotocol.errors.run import CallError as CallError
 from osprotocol.errors.run import CancelVetoedError as CancelVetoedError
 from osprotocol.errors.run import ChannelNotAllowedError as ChannelNotAllowedError
 from osprotocol.errors.run import ChildFailedError as ChildFailedError

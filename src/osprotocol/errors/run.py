@@ -252,6 +252,27 @@ class InputExpiredError(RunError):
         self.prompt, self.timeout_ms = prompt, timeout_ms
 
 
+class CallError(RunError):
+    """A call to a run got no reply.
+
+    Attributes:
+        outcome: ``rejected``, ``invalid`` for a value of the wrong type, ``timeout`` or ``ended``.
+        reason: what the run said, or what happened.
+        was_read: the run has received the call, and may act on it. If false, it never will: you can call again.
+    """
+
+    code = "call-failed"
+
+    def __init__(self, run_id: str, name: str, outcome: str, reason: str, was_read: bool) -> None:
+        super().__init__(run_id, name, outcome, reason, was_read)
+        self.name, self.outcome, self.reason, self.was_read = name, outcome, reason, was_read
+
+    def __str__(self) -> str:
+        what = {"rejected": "was rejected", "invalid": "has an invalid value"}.get(self.outcome, "got no reply")
+        read = "the run has read it" if self.was_read else "the run has not read it, and will not"
+        return f"call {self.name!r} to run {self.run_id} {what} ({read}): {self.reason}"
+
+
 class BudgetExceededError(RunError):
     """A step was not started, because the budget of `run_id` is spent and a person did not raise it."""
 

@@ -26,9 +26,10 @@ EventType = Literal[
     "child.started", "child.moving", "child.waiting", "child.spent", "child.ended", "child.completed",
     "request.opened", "request.changed", "request.voted", "request.delegated", "request.escalated", "request.closed",
     "request.reopened", "request.completed",
-    "record.accepted", "patch.taken", "callback.error",
+    "record.accepted", "patch.taken", "callback.error", "state.published", "call.answered",
 ]  # fmt: skip
 """What can happen to a run. A newer server may know more."""
+PUBLISHED: Final = "state.published"
 STEPS_RUNNING: Final = "steps.running"
 """Type of the event that tells which steps have taken a while so far. It is only told; replay passes it by."""
 STEPS_OVER = frozenset(

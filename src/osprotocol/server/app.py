@@ -24,6 +24,7 @@ from osprotocol.server.http.old_clients import OldClients
 from osprotocol.server.http.openapi import describe
 from osprotocol.server.metrics import Measured, Metrics
 from osprotocol.server.routes import (
+    conversation,
     events,
     health,
     messages,
@@ -48,7 +49,8 @@ if TYPE_CHECKING:
 
 # "/runs/bulk" has to come before "/runs/{run_id}".
 _MODULES = (
-    workflows, operations, runs, requests, messages, schedules, receivers, webhooks, events, statistics, people, reach,
+    workflows, operations, runs, requests, messages, conversation, schedules,
+    receivers, webhooks, events, statistics, people, reach,
     health,
 )  # fmt: skip
 API_ROUTERS = tuple(module.router for module in _MODULES)

@@ -13,6 +13,7 @@ from typing import Any
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import message_of
 from osprotocol._clock import US_PER_MS
+from osprotocol._lifecycle.calls import SUFFIX
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode
 from osprotocol.client import Client
@@ -24,7 +25,7 @@ from osprotocol.testing.people import Given, People, Person, _Line
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A scripted message, for `Verifier`.
+    """A scripted message or call, for `Verifier`.
 
     Attributes:
         name: name of the message.
@@ -70,7 +71,7 @@ class Script:
             return f"the run needs attention: {request.prompt}"
         waits = f"the run waits for the {request.kind} {request.prompt!r}"
         if request.topic is not None:
-            advice = f"testing.Verifier(messages=[testing.Message({request.prompt!r}, ...)])"
+            advice = f"testing.Verifier(messages=[testing.Message({request.prompt.removesuffix(SUFFIX)!r}, ...)])"
             return f"{waits}, and nobody sends one that fits its key and type. Use {advice}."
         errors = [one.error for person in self.persons for one in person.given if one.request.id == request.id]
         refused = "".join(f" An answer was rejected: {error}." for error in errors if error is not None)
@@ -85,10 +86,13 @@ class Script:
                 await self._show(client, now, request)
         waits = [decode(request.topic) for request in requests if request.topic is not None]
         for number, (at, message) in enumerate(self.unsent):
-            key = message.key or next((key for name, key in waits if name == message.name), None)
+            fitting = (wait for wait in waits if wait[0].removesuffix(SUFFIX) == message.name)
+            name, key = (message.name, message.key) if message.key else next(fitting, ("", None))
             if at <= now and key is not None:
                 del self.unsent[number]
-                await client.send(message.name, message.value, key=key)
+                await engine_of(client).send(
+                    message_of(message.name, message.value, key, None, None)._replace(name=name)
+                )
                 return True
         if self._answers and self._answers[0][0] <= now:
             await heapq.heappop(self._answers)[2](client)

@@ -61,6 +61,8 @@ _FILES = (
     "inputs",
     "expiry",
     "messages",
+    "calls",
+    "published_state",
     "schedules",
     "limits",
     "full_limits",

@@ -10,11 +10,13 @@ from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.message_scope import KEPT_US
+from osprotocol._store.published import published_events
 from osprotocol._store.transaction import Transaction, event_in_journal_row
 from osprotocol._values.attachments import digests_in
 from osprotocol._values.json import decode
 from osprotocol._values.large import large_value_in
 from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.events import PUBLISHED
 
 _OPENING_EVENTS = ("request.opened", "request.reused")
 _AT_ONCE = 1_000
@@ -57,6 +59,11 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> 
     key = state.key
     if has_unread_events(transaction, key, active_consumers(transaction), last):
         return  # a webhook is that far behind: they are kept as long as the run
+    new = [event for one in transaction.altered if one.state.key == key for event in one.events]
+    renewed = {event.name for event in new if event.type == PUBLISHED}
+    moved = [one for one in published_events(transaction.rows, key) if one.number < last and one.name not in renewed]
+    for event in moved:  # the state outlasts the events that published it
+        transaction.apply(key, c.Note(PUBLISHED, event.value, name=event.name))
     transaction.execute("forget_events", key, max(first, 2), last)
     transaction.execute("forget_requests", key, len(state.id) + 2, last)
     own = f'%,"{state.root_of_keys}"]'
@@ -65,7 +72,7 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> 
     transaction.execute("forget_taken", key)
     used = {digest for (digest,) in transaction.rows("uses_of", key)}
     if used:
-        texts = [text for (text,) in transaction.rows("large_texts", key)]
+        texts = [text for (text,) in transaction.rows("large_texts", key)] + [one.value or "" for one in moved]
         unused = used - {found[0] for text in texts if (found := large_value_in(text))}
         unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
         for digest in unused:
@@ -98,8 +105,10 @@ def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
     return {"chapter": state.root_of_chapter, **({} if repeats else {"steps": state.root_of_steps})}
 
 
-def continue_in_chapter(transaction: Transaction, key: int, events: list[Event]) -> None:
-    """Start a new run in the chapter of its source, whose `events` are given."""
+def continue_in_chapter(transaction: Transaction, key: int, source: int, events: list[Event]) -> None:
+    """Start a new run in the chapter of its source, whose `events` are given, with the state that it began with."""
     first = events[0]
     if first.type == CONTINUED:
-        transaction.apply(key, c.TakeOver((c.Entry(CONTINUED, None, first.name, value=first.value),)))
+        claimed = next((event.number for event in events if event.type == "run.claimed"), events[-1].number)
+        kept = (first, *published_events(transaction.rows, source, claimed))
+        transaction.apply(key, c.TakeOver(tuple(c.Entry(one.type, None, one.name, value=one.value) for one in kept)))

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs import admission, chapters, reapproval
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
@@ -100,7 +101,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
     started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.audit(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
-    chapters.continue_in_chapter(transaction, start.key, events)
+    chapters.continue_in_chapter(transaction, start.key, key, events)
     _copy_records(transaction, start.key, kept, state.id)
     messages.inherit_consumed(
         transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.reusable)}
@@ -181,7 +182,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
         expires_at=start.expires_at if earlier.started_at is None else None,
     )
     transaction.apply(None, start)
-    chapters.continue_in_chapter(transaction, start.key, events)
+    chapters.continue_in_chapter(transaction, start.key, earlier.key, events)
     _copy_records(transaction, start.key, kept, earlier.id)
     messages.inherit_consumed(
         transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.reusable)}
@@ -276,6 +277,8 @@ def _copy_records(transaction: Transaction, key: int, kept: Replay, source: str)
     for one in (*kept.recorded.values(), *kept.reusable):
         if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
             one.completed = one.completed._replace(value=encode({RUN: source, **failure}))
+    if answers := tuple(c.Entry(ANSWERED, None, one.name, value=one.value) for one in kept.call_answers.values()):
+        transaction.apply(key, c.TakeOver(answers))
     reusable = {id(one) for one in kept.reusable}
     # Unfinished steps first: they let the new run recognize the same call, and keep its idempotency key.
     undone = {id(one): one for one in (*kept.displaced.values(), *kept.undone) if id(one) not in reusable}

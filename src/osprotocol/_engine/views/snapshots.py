@@ -71,6 +71,11 @@ class StoredUpdate(Update):
             self._reader.rows_for_display("attention_below", (self._state.key,)) if self._state.children_waiting else []
         )
 
+    @property
+    def records(self) -> Sequence[Event]:
+        """The `events` as they are stored."""
+        return self._events
+
     def events(self) -> list[wire.Event]:
         return [shown_event(self.run_id, 0, event) for event in self._events]
 

@@ -21,6 +21,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
+from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded, Unwind
@@ -97,6 +98,7 @@ class Completer:
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
         """End the attempt's chapter, and let the run begin the next."""
+        end_open_calls(attempt)
         is_full = self._logs.is_half_full(attempt.key)
         is_large = len(ended.data) > LARGE_BYTES
         text = placeholder_for(ended.data) if is_large else ended.data.decode()

@@ -30,10 +30,11 @@ _IDENTIFYING = {
     "ctx.wait_for_approval": (0, 2),
     "ctx.wait_for_input": (0,),
     "ctx.wait_for_message": (0, 2),
+    "ctx.wait_for_call": (0,),
     "ctx.host": (1,),
 }
 """The arguments that identify an operation. For operations that are not listed, all arguments do."""
-_TRACELESS = frozenset(("ctx.log", "ctx.report_progress"))
+_TRACELESS = frozenset(("ctx.log", "ctx.report_progress", "ctx.publish", "call.reply", "call.reject"))
 
 subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar("osprotocol_subject", default=None)
 """The subject of the operation that is awaited in this context."""

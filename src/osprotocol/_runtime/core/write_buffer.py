@@ -5,6 +5,7 @@ from __future__ import annotations
 import weakref
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle import commands as c
@@ -89,10 +90,14 @@ class WriteBuffer:
         is_broken: a commit failed, so every later write is rejected.
         attempt: returns the attempt. A strong reference would be a cycle, which only the garbage collector frees.
         retrying: the last failure among the steps that are retrying, if any is. Records carry it to the run.
+        deferred: writes that wait until the code is known to fit the journal. Only the last of each key counts.
+        open_calls: by the number of its message, the name of each call that the code has read and not answered.
     """
 
     retrying: tuple[c.FailedTry, ...] = ()
     _failure_by_position: dict[str | None, c.FailedTry] | None = None
+    deferred: dict[object, Callable[[Attempt], None]] | None = None
+    open_calls: dict[int, str] | None = None
 
     def __init__(self, attempt: Attempt) -> None:
         self.attempt: Callable[[], Attempt] = weakref.ref(attempt)  # type: ignore[assignment]
@@ -134,6 +139,25 @@ class WriteBuffer:
             failures[position] = failed
         self.retrying = (next(reversed(failures.values())),) if failures else ()
 
+    def after_replay(self, key: object, write: Callable[[Attempt], None]) -> None:
+        """Make a write that has no position in the code, so that replayed code cannot know whether it is new."""
+        attempt = self.attempt()
+        if self.deferred is None:
+            self.deferred = {}
+        self.deferred[key] = write
+        if attempt.has_new_outcome or not (attempt.replay.recorded or attempt.replay.counts["run.claimed"] > 1):
+            self._write_deferred()
+        elif attempt.replay.is_over:
+            attempt.loop.call_soon(self._write_deferred)
+
+    def _write_deferred(self) -> None:
+        attempt: Attempt | None = self.attempt()
+        if self.deferred and attempt and attempt.replay.is_over and not (attempt.replay.unclaimed or attempt.unwinding):
+            writes, self.deferred = self.deferred, None
+            with suppress(Unwind):  # the journal is full, and the run has stopped
+                for write in writes.values():
+                    write(attempt)
+
     def record_delivery(self, entry: c.Entry) -> None:
         """Record the delivery of an external outcome. Effects wait for it only if its order could vary."""
         self.record(entry, critical=len(self.attempt().branches) > 1)
@@ -170,6 +194,8 @@ class WriteBuffer:
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send the last command. The records of this round are applied with it, as one change."""
+        if self.deferred:
+            self._write_deferred()
         ending, recorded = FinalWrite(self, command, done), self._recorded
         ending.entries = ()
         if recorded is not None and self._round == self._writer.round and self._critical:
@@ -184,6 +210,8 @@ class WriteBuffer:
         self._put(FunctionWrite(self, run, done))
 
     def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
+        if self.deferred:
+            self._write_deferred()
         self._sent = operation.number = self._sent + critical
         if is_seen:
             self.seen = self._sent

@@ -33,6 +33,7 @@ from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
+from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.fan_out import check_size, run_group
 from osprotocol._runtime.operations.large import fetched
@@ -269,6 +270,12 @@ class EmbeddedContext(Context):
         timeout = _time_left(timeout, "wait_for_message")
         return ContextOperation(self._attempt, "ctx.wait_for_message", ask_message, name, type, key, timeout)
 
+    def wait_for_call(
+        self, name: str, type: Any = Any, *, timeout: float | timedelta | None = None
+    ) -> ContextOperation:
+        timeout = _time_left(timeout, "wait_for_call")
+        return ContextOperation(self._attempt, "ctx.wait_for_call", wait_for_call, name, type, timeout)
+
     def wait_for_input(
         self,
         prompt: str,
@@ -309,6 +316,10 @@ class EmbeddedContext(Context):
         return patch.answer(attempt, branch)
 
     # ----------------------------------------------------- progress and logs
+
+    def publish(self, /, **values: Any) -> None:
+        self._attempt.enter(called("ctx.publish"))
+        publish(self._attempt, values)
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         attempt = self._attempt

@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from osprotocol._ids import check_name
+from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of, shown_digest
 from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
@@ -349,7 +350,11 @@ class _InputCall(_RequestCall):
         except InvalidValueError as error:
             self.reopen(request, error.problems)
             return None
-        return with_last_field('{"expired":false,"value":', answer)
+        return with_last_field(self.head_of_outcome(), answer)
+
+    def head_of_outcome(self) -> str:
+        """Return the JSON of an outcome up to its value."""
+        return '{"expired":false,"value":'
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
         if not super().is_settled_by(recorded, request):
@@ -411,6 +416,20 @@ class _MessageCall(_InputCall):
         )
 
 
+class _WaitForCall(_MessageCall):
+    """One call of `ctx.wait_for_call`. Its outcome also has the number of the message, which the answer needs."""
+
+    def before_opening(self) -> None:
+        self.attempt.out.require_format(STABLE_REPLAY)
+
+    def head_of_outcome(self) -> str:
+        number = decode(self.attempt.replay.answered[self.position].value)["message"]
+        return f'{{"expired":false,"message":{number},"value":'
+
+    def load(self, outcome: str) -> tuple[int, Any]:
+        return decode(outcome)["message"], super().load(outcome)
+
+
 async def ask_approval(
     attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
 ) -> Approval:
@@ -459,6 +478,17 @@ async def ask_message(
     text = check_name(name, "message name"), attempt.state.root_of_keys if key is None else str(key)
     return await _ask_value(
         branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
+    )
+
+
+async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeout: float | timedelta | None) -> Any:
+    """Wait for a call at the next position of a branch, and return the number and the value of its message."""
+    codec: Codec[Any] = Codec(type, f"call {name!r}")
+    codec.prepare()
+    timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
+    text = check_name(name, "call name") + calls.SUFFIX, attempt.state.root_of_keys
+    return await _ask_value(
+        branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
     )
 
 

@@ -87,7 +87,7 @@ ORDER BY number;
 -- name: heads_of_run
 SELECT number, at, type, status, position, name, started_at,
        CASE WHEN type IN ('run.started', 'run.continued', 'run.completed', 'step.completed', 'request.completed',
-         'request.changed', 'value.recorded') THEN NULL
+         'request.changed', 'value.recorded', 'state.published') THEN NULL
             WHEN type = 'child.completed' AND json_valid(value) THEN json_object('status', value ->> '$.status')
             ELSE value END, title
 FROM journal WHERE run = ? AND number > ? ORDER BY number LIMIT ?;

@@ -187,6 +187,7 @@ CREATE TABLE journal (
 ) STRICT;
 -- It also holds that no number of a run is given twice.
 CREATE UNIQUE INDEX journal_run ON journal (run, number);
+CREATE INDEX journal_published ON journal (run, name, number) WHERE type = 'state.published';
 
 CREATE TABLE requests (
   key INTEGER PRIMARY KEY,
@@ -394,7 +395,8 @@ CREATE TABLE messages (
   by TEXT NOT NULL,
   at INTEGER NOT NULL,
   event INTEGER NOT NULL,
-  is_shared INTEGER
+  is_shared INTEGER,
+  answer TEXT
 ) STRICT;
 CREATE INDEX messages_topic ON messages (topic);
 -- The retries and forks of a run that is deleted, and the messages to a run that ends.

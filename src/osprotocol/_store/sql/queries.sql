@@ -464,7 +464,32 @@ SELECT key FROM messages WHERE sent_as IN (?1, ?2) AND topic || '' = ?3 AND even
 
 -- The row stays until it expires, so that SQLite gives no key twice. Its event is before the scope of every run.
 -- name: erase_message
-UPDATE messages SET value = 'null', event = -1 WHERE key = ?;
+UPDATE messages SET value = 'null', answer = NULL, event = -1 WHERE key = ?;
+
+-- name: withdraw_message
+UPDATE messages SET value = 'null', answer = NULL, sent_as = NULL, event = -1 WHERE key = ?;
+
+-- name: answer_message
+UPDATE messages SET answer = ?3 WHERE key = ?1 AND topic || '' = ?2 AND answer IS NULL;
+
+-- name: sent_call
+SELECT key, answer, event FROM messages WHERE sent_as IN (?1, ?2) AND topic || '' = ?3;
+
+-- name: find_taken
+SELECT message FROM taken WHERE run = ? AND message = ?;
+
+-- The newest event before a number, for each name of a run's state. It jumps from one name to the next.
+-- name: published_events
+WITH RECURSIVE newest(number) AS (
+  SELECT (
+    SELECT number FROM journal WHERE run = ?1 AND type = 'state.published' AND number + 0 < ?2
+    ORDER BY name DESC, number DESC LIMIT 1
+  ) UNION ALL SELECT (
+    SELECT j.number FROM journal j WHERE j.run = ?1 AND j.type = 'state.published' AND j.number + 0 < ?2
+    AND j.name < (SELECT k.name FROM journal k WHERE k.run = ?1 AND k.number = newest.number)
+    ORDER BY j.name DESC, j.number DESC LIMIT 1
+  ) FROM newest WHERE number IS NOT NULL
+) SELECT number FROM newest WHERE number IS NOT NULL;
 
 -- name: oldest_message
 SELECT at FROM messages WHERE key > 0 ORDER BY key LIMIT 1;

@@ -30,13 +30,13 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_of_masks, schema_with_secrets
 from osprotocol._values.serialization.losses import warn_of_losses
-from osprotocol._values.serialization.restoration import details_of, label_of, restore
+from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
 from osprotocol.documents import File, Link
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
-Role: TypeAlias = Literal["message", "answer", "edit", "editable", "shown"]
+Role: TypeAlias = Literal["message", "answer", "reply", "edit", "editable", "shown"]
 """What a value is: the last two are payloads. One that is only shown is never read back; its annex only marks secrets.
 
 A record in a message has all its fields by name; elsewhere it is written as its class says, with aliases.
@@ -53,12 +53,18 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
     """
     value, annex = value if isinstance(value, Annexed) else (value, "")
-    limit_name, by_name = "VALUE_BYTES" if role in ("message", "answer") else "PAYLOAD_BYTES", role == "message"
+    limit_name, by_name = (
+        "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES",
+        role == "message",
+    )
     classes = classes_in(value)
     if any(map(is_lazy, classes)):
         value = _without_iterators(value, what, Allowance(what, limit_name))
         classes = classes_in(value)
-    writable, is_restored = with_plain_times(value, classes, what), role != "shown" and not classes <= PLAIN
+    writable, is_restored = (
+        with_plain_times(value, classes, what),
+        role not in ("shown", "reply") and not classes <= PLAIN,
+    )
     if (problem := find_problem(writable, any_bytes=is_restored)) is not None:
         raise InvalidValueError(what, (problem,))
     try:
@@ -76,6 +82,31 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
         annex = annex_for(notes_in(annex) | {SECRETS: schema_of_masks(masked(value, from_json(data)))})
     return data.decode() + annex
+
+
+def dump_undeclared(value: Any, what: str, role: Literal["reply", "shown"]) -> str:
+    """As `dump_untyped`, for a receiver that declares no type. Records become dicts; the annex names other classes."""
+    text = dump_untyped(value, what, role)
+    return text.rstrip() + annex_for(notes_in(text) | _class_notes(value, from_json(text)))
+
+
+def _class_notes(value: Any, data: Any) -> Notes:
+    """The notes that turn the JSON data of a value back into it, as far as that needs none of the user's classes."""
+    if isinstance(value, RootModel):
+        return _class_notes(value.root, data)
+    notes, kind = class_note(type(value), type(data)), kind_of(value)
+    if not isinstance(data, dict | list):
+        # The serializer of a record may have written it in a form of its own.
+        return notes | details_of(value) if notes and to_json(value).strip(b'"').decode() == data else {}
+    parts, inside = dict(parts_of(value)), dict[str, Any]()
+    if kind == "record" and isinstance(data, dict):
+        fields = getattr(value, "__pydantic_fields__", {})
+        parts |= {field.serialization_alias: parts.get(name) for name, field in fields.items()}
+        inside = {"items": [_class_notes(parts.get(key), one) for key, one in data.items()]}
+    elif len(parts) == len(data):
+        inside = {"items": list(map(_class_notes, parts.values(), data.values() if isinstance(data, dict) else data))}
+        inside["keys"] = list(map(_class_notes, parts, data)) if isinstance(data, dict) else ()
+    return notes | {name: inner for name, inner in inside.items() if any(inner)}
 
 
 def _without_iterators(value: Any, what: str, within: Allowance) -> Any:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from osprotocol._http.updates import load
+from osprotocol._lifecycle import calls
 from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol._tasks import cancel_all
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -146,6 +147,8 @@ class Follower:
         for wait in self.execution.waiting_on:
             if wait.kind == "message" and wait.request_id is not None and wait.request_id not in self._unanswered_ids:
                 self._unanswered_ids.add(wait.request_id)
+                if (wait.prompt or "").endswith(calls.SUFFIX):
+                    continue  # programs make calls; the status line shows the wait
                 arguments = f"send {wait.prompt} VALUE --key {shlex.quote(wait.key or '')}"
                 async with self._screen_lock:
                     self.display.hide()

@@ -63,6 +63,10 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         data["result"] = redact(data["result"], fully=True, schema=_schemas(workflow)[1]) if is_known else MASK
     elif event.type in ("step.completed", "child.completed") and "result" in data:
         data["result"] = _redact_outcome(data["result"], event.type.partition(".")[0], event.name)
+    elif event.type == "state.published" and "value" in data:
+        value = redact(data["value"], fully=True, schema=event.data.get("schema"))
+        (value,) = redact({event.name: value}, fully=True).values()
+        data = {**event.data, "value": value}  # a large value needs the schema again once it is loaded
     elif event.type.startswith("request."):
         data = _mask_request_values(data)
     return redacted.model_copy(update={"data": data})

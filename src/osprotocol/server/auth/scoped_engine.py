@@ -24,8 +24,9 @@ from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.reader import Reader
+from osprotocol._values.annex import notes_in
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
-from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
+from osprotocol._values.redaction import SECRETS, PieceRedactor, has_token, redact, redact_json, redact_text
 from osprotocol.engine import EventHead, Filter, Listener, RequestFilter, Update
 from osprotocol.errors import (
     AmbiguousRunIdError,
@@ -141,6 +142,11 @@ class ScopedEngine:
                 visible: Request = redact_any(request, fully=self._fully)
                 return visible
         raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)
+
+    async def state(self, run_id: str) -> bytes:
+        """Return what a visible run has published, redacted."""
+        data = await self._engine.state((await self.get(run_id)).run_id)
+        return redact_json(data, fully=self._fully, schema=notes_in(data).get(SECRETS))
 
     def recent_logs(self, run_id: str) -> list[str]:
         """Return a run's recent log lines, scoped and redacted."""

@@ -9,6 +9,7 @@ from urllib.parse import quote
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
+from osprotocol._values.json import decode
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -72,6 +73,7 @@ async def _page(
         headline=headline(run, open_requests, timeline, moment),
         failure=await _failure(here, run, timeline),
         alike=await _alike(here, run),
+        published=decode(await here.engine.state(run.id)),
         clocks=clocks(timeline, moment),
         chapter=timeline.chapter,
         chapter_began=timeline.created_at,

@@ -1,0 +1,153 @@
+"""`Messenger`: sends messages and calls, and waits for the answers to calls."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+from osprotocol._clock import Clock, loop_s
+from osprotocol._engine.change_router import ChangeRouter
+from osprotocol._engine.views.snapshots import StoredUpdate
+from osprotocol._error_log import ErrorLog
+from osprotocol._lifecycle.calls import ANSWERED
+from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.votes import check_person
+from osprotocol._store import message_scope, messages
+from osprotocol._store.reader import Reader
+from osprotocol._store.reader_pool import ReaderPool
+from osprotocol._store.transaction import Transaction
+from osprotocol._store.writer import Writer
+from osprotocol._values.json import decode
+from osprotocol._values.large import is_large, large_value_in, placeholder_for, value_in
+from osprotocol.engine import Acting, Message, Update, acting
+from osprotocol.errors import CallError, RunNotFoundError
+
+T = TypeVar("T")
+
+
+class _Waiter:
+    """Wakes a caller if its call may be over. Many callers can wait for one run, so most changes must not.
+
+    Attributes:
+        number: of the call's message.
+        seen: the last event of the run that is known not to answer it.
+    """
+
+    def __init__(self) -> None:
+        self.wakeup = asyncio.Event()
+        self.number: int | None = None
+        self.seen = 0
+
+    def on_update(self, update: Update | None) -> None:
+        if not isinstance(update, StoredUpdate) or update.status.is_final or update.may_rewind:
+            self.wakeup.set()
+            return
+        answered = (decode(one.value)["message"] for one in update.records if one.type == ANSWERED)
+        if update.event - len(update.records) > self.seen or self.number in answered:
+            self.wakeup.set()
+        self.seen = max(self.seen, update.event)
+
+
+@dataclass
+class Messenger:
+    """Sends for one engine. Each message must have a sender, and each call an id."""
+
+    readers: ReaderPool
+    writer: Writer
+    router: ChangeRouter
+    clock: Clock
+    check_open: Callable[[], None]
+
+    async def send(self, message: Message, key: int | None) -> int:
+        """Send a message to one run, or to all that wait for it. Returns how many had waited."""
+        if key is None:
+            return await self._commit(message, messages.send)
+        return await self._commit(message, lambda transaction, *sent: messages.send_to(transaction, key, *sent))
+
+    async def _commit(self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], T]) -> T:
+        who, by = acting.get(), message.by or ""
+        check_person(by)
+        self.check_open()
+        if is_large(message.value):
+            message = message._replace(value=placeholder_for(message.value.encode()))
+            self.writer.has_large = True
+        result, outcome = await self.writer.execute(
+            lambda one: (send(one, message, by, who), message_scope.forget_old(one)), force_sync=True
+        )
+        if outcome == "stale":
+            with ErrorLog().guard("cannot delete old messages"):  # this one is sent
+                await message_scope.renew(self.readers, self.writer, self.clock.now())
+        return result
+
+    async def call(self, key: int, run_id: str, call: Message, timeout_s: float | None) -> bytes:
+        """Send a call, and return JSON of the reply once that is durable.
+
+        Raises:
+            CallError: there is no reply.
+        """
+        waiter = _Waiter()
+        stop = self.router.listeners.add(key, waiter.on_update)
+        self.router.watch(key, None)
+        deadline = None if timeout_s is None else loop_s(asyncio.get_running_loop()) + timeout_s
+        try:
+            answer = None
+            while answer is None:
+                answer = await self._try(key, run_id, call, waiter, deadline)
+        finally:
+            stop()
+        outcome, large = decode(answer)["outcome"], large_value_in(answer)
+        if large is None:
+            data = str(value_in(answer, "value")).encode()
+        else:
+            data = await self.readers.read(lambda reader: reader.value(large[0]))
+        if outcome != "replied":
+            raise CallError(run_id, call.name, outcome, decode(data), outcome != "invalid")
+        return data
+
+    async def _try(self, key: int, run_id: str, call: Message, waiter: _Waiter, deadline: float | None) -> str | None:
+        """Send a call, and return its stored answer; None if a failover or another caller has removed it."""
+
+        def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> tuple[RunState, bool]:
+            state = transaction.state_if_any(key)
+            if state is None:
+                raise RunNotFoundError(run_id)
+            waiter.seen = state.event
+            waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
+            return state, is_new
+
+        (state, must_wait), was_read = await self._commit(call, send), False
+        number = waiter.number
+        while number is not None:
+            if must_wait:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout_at(deadline):
+                        await waiter.wakeup.wait()
+            is_late = deadline is not None and loop_s(asyncio.get_running_loop()) >= deadline
+            waiter.wakeup.clear()
+            self.check_open()
+            found = await self.readers.read_small(partial(_read, state, call, number))
+            if not isinstance(found, RunState):
+                return found
+            state, must_wait = found, True
+            if state.is_final or is_late:
+                withdraw = partial(messages.withdraw_call, key=key, name=call.name, number=number)
+                was_read = not await self.writer.execute(withdraw, force_sync=True)
+                break
+        if state.is_final:
+            raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}", was_read)
+        raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
+
+
+def _read(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:
+    """Return the answer to a call, or the run if the call is open; None if the call is gone."""
+    reader.require_durable()
+    if (answer := messages.find_call(reader, run, call)[1]) is not None:
+        return answer
+    state = reader.load(run.key)
+    # On the event loop, these reads are not one snapshot, and the run's last commit may lie between them.
+    found, answer = messages.find_call(reader, run, call)
+    return answer or (state if found == number else None)

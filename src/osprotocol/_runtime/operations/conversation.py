@@ -1,0 +1,117 @@
+"""What a run tells the outside while it goes on: its state, and its answers to calls.
+
+Neither has a position in the code, so a deploy can add or move them.
+"""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+from osprotocol._ids import check_name
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text, answered_data
+from osprotocol._runtime.call_sites import called
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.operations.requests import ask_call
+from osprotocol._runtime.signals import Unwind
+from osprotocol._store import messages
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.annex import notes_in
+from osprotocol._values.json import decode, encode
+from osprotocol._values.large import is_large, placeholder_for, with_last_field
+from osprotocol._values.redaction import SECRETS
+from osprotocol._values.serialization.untyped import dump_undeclared
+from osprotocol.context import Call
+from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.events import PUBLISHED
+
+
+def publish(attempt: Attempt, values: dict[str, Any]) -> None:
+    """Record the values that differ from the run's state. If one is invalid, none is recorded."""
+    texts = {
+        check_name(name, "state name"): dump_undeclared(value, f"state {name!r}", "shown")
+        for name, value in values.items()
+    }
+    for name, text in texts.items():
+        attempt.out.after_replay(name, partial(_write_state, name, text))
+
+
+def _write_state(name: str, text: str, attempt: Attempt) -> None:
+    secrets = notes_in(text).get(SECRETS)
+    head = f'{{"schema":{encode(secrets)},"value":' if secrets else '{"value":'
+    record = with_last_field(head, _storable(attempt, text))
+    if attempt.replay.published.get(name) != record:
+        attempt.replay.published[name] = str(record)
+        attempt.out.record(c.Entry(PUBLISHED, None, name, value=record))
+
+
+def _storable(attempt: Attempt, text: str) -> str:
+    if not is_large(text):
+        return text
+    attempt.worker.writer.has_large = True
+    return placeholder_for(text.encode())
+
+
+async def wait_for_call(
+    attempt: Attempt, branch: Branch, name: str, type: Any, timeout: float | timedelta | None
+) -> Call[Any]:
+    """Wait for a call at the next position of a branch."""
+    number, value = await ask_call(attempt, branch, name, type, timeout)
+    attempt.out.open_calls = attempt.out.open_calls or {}
+    attempt.out.open_calls[number] = name
+    return _ReceivedCall(attempt, name, number, value)
+
+
+class _ReceivedCall(Call[Any]):
+    def __init__(self, attempt: Attempt, name: str, number: int, value: Any) -> None:
+        self._attempt, self._name, self._number, self.value = attempt, name, number, value
+
+    def reply(self, value: Any = None) -> None:
+        self._attempt.enter(called("call.reply"))
+        self._answer("replied", value)
+
+    def reject(self, reason: str) -> None:
+        self._attempt.enter(called("call.reject"))
+        self._answer("rejected", str(reason))
+
+    def _answer(self, outcome: Outcome, value: Any) -> None:
+        attempt, name, number = self._attempt, self._name, self._number
+        if not attempt.out.open_calls or number not in attempt.out.open_calls:
+            raise InvalidOptionError(f"call {name!r}", "is already answered; reply to it or reject it only once")
+        text = dump_undeclared(value, f"answer to call {name!r}", "reply")
+        del attempt.out.open_calls[number]
+        earlier = attempt.replay.call_answers.get(number)
+        if earlier is None:
+            attempt.out.after_replay(number, partial(_write_answer, name, number, outcome, text))
+        elif (told := decode(earlier.value)["outcome"]) != outcome:
+            before, now = ("a reply" if one == "replied" else "a rejection" for one in (told, outcome))
+            problem = f"The caller of {name!r} has received {before}, but the code now gives {now}"
+            if earlier.number < attempt.replay.retry_event:
+                attempt.worker.warn_once(attempt, f"{problem}, after a retry. The first answer stands.")
+            else:
+                attempt.stop_for_mismatch(Difference(f"call {number}", before, now, problem, {}))
+                raise Unwind
+
+
+def end_open_calls(attempt: Attempt) -> None:
+    """Tell the callers who still wait that the chapter which read their calls is over."""
+    for number, name in (attempt.out.open_calls or {}).items():
+        if number not in attempt.replay.call_answers:
+            _write_answer(name, number, "ended", encode("the run began a new chapter"), attempt)
+
+
+def _write_answer(name: str, number: int, outcome: Outcome, text: str, attempt: Attempt) -> None:
+    record = c.Record(
+        attempt.epoch, (c.Entry(ANSWERED, None, name, value=answered_data(number, outcome)),), *attempt.out.retrying
+    )
+    answer = answer_text(outcome, _storable(attempt, text))
+
+    def write(transaction: Transaction) -> None:
+        transaction.apply(attempt.key, record)
+        messages.answer_call(transaction, attempt.key, name, number, answer)
+
+    attempt.out.transact(write)

@@ -1,0 +1,34 @@
+"""The published state of a run: for each name, its newest event."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from osprotocol._lifecycle.state import Event
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.reader import Reader
+from osprotocol._store.transaction import event_in_journal_row
+from osprotocol._values.annex import annex_for, notes_in
+from osprotocol._values.json import encode
+from osprotocol._values.large import large_value_in, value_in
+from osprotocol._values.redaction import SECRETS
+
+
+def published_events(rows: Callable[..., list[tuple[Any, ...]]], key: int, before: int = ALL_ROWS) -> list[Event]:
+    """Return the stored events that made up a run's state before an event, by name."""
+    numbers = reversed(rows("published_events", key, before))
+    return [event_in_journal_row(row) for (number,) in numbers for row in rows("events_of_run", key, number - 1, 1)]
+
+
+def read_state(reader: Reader, key: int) -> bytes:
+    """Return a run's state as a JSON object. Its annex has the notes of the values, and marks their secrets."""
+    fields, notes, secrets = [], {}, {}
+    for event in reader.durable(published_events(reader.query, key)):
+        large = large_value_in(event.value or "")
+        text = str(value_in(event.value or "", "value")) if large is None else reader.value(large[0]).decode()
+        fields.append(f"{encode(event.name)}:{text.rstrip()}")
+        if found := notes_in(text):
+            notes[event.name], secrets[event.name] = found, found.pop(SECRETS, {})
+    annex = annex_for({"fields": notes, SECRETS: {"properties": secrets}}) if notes else ""
+    return f"{{{','.join(fields)}}}{annex}".encode()

@@ -1,0 +1,74 @@
+"""The state of a run, and calls to it."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Annotated, Any
+
+from starlette.responses import Response
+
+from osprotocol import errors as e
+from osprotocol._client.responder import call_of
+from osprotocol._values.annex import annex_of
+from osprotocol._values.json import digest, encode
+from osprotocol.protocol._wire import Wire
+from osprotocol.protocol.http import CallBody
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, json_body, reply
+from osprotocol.server.routes import api_router
+from osprotocol.server.state import Here
+
+router = api_router("messages")
+
+_HELD_MS = 5_000
+"""How long a request waits for a reply. It takes one of its client's connections, and delays a shutdown."""
+
+
+class PublishedState(Wire):
+    """What a run has published, by name."""
+
+    state: dict[str, Any]
+
+
+class CallReply(Wire):
+    """The reply to a call.
+
+    Attributes:
+        id: the id of the call.
+        pending: there is no answer yet. Repeat the request with this `id` to wait on.
+        result: the reply.
+    """
+
+    id: str
+    pending: bool
+    result: Any = None
+
+
+@router.get("/runs/{run_id}/state", responses=responses_of(PublishedState, *RUN_LOOKUP_ERRORS))
+async def get_state(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+    """Read what a run has published."""
+    state = await here.engine.state(run_id)
+    return reply(b'{"state":%b}%b' % (state.rstrip(), annex_of(state).encode()))
+
+
+@router.post("/runs/{run_id}/calls", responses=responses_of(CallReply, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.CallError))
+async def call_run(
+    run_id: str,
+    here: Here,
+    who: Annotated[Principal, allow(Permission.START)],
+    sent: Annotated[Call[CallBody], json_body(CallBody)],
+) -> Response:
+    """Call a run, and wait up to 5 seconds for its reply."""
+    body, run_id = sent.body, (await here.engine.get(run_id)).run_id
+    call_id = body.id or (sent.key and digest(f"{who.name}\n{sent.key}".encode()))
+    call = call_of(body.name, body.value, call_id, who.name)
+    timeout_s = body.timeout_ms / 1_000 if body.timeout_ms and body.timeout_ms <= _HELD_MS else None
+    try:
+        with acting_as(who):
+            async with asyncio.timeout(None if timeout_s else _HELD_MS / 1_000):
+                result = await here.engine.call(run_id, call, timeout_s)
+    except TimeoutError:
+        return reply(CallReply(id=str(call.id), pending=True))
+    return reply(b'{"id":%b,"pending":false,"result":%b}' % (encode(call.id).encode(), result))
