@@ -105,9 +105,7 @@ def end_open_calls(attempt: Attempt) -> None:
 
 
 def _write_answer(name: str, number: int, outcome: Outcome, text: str, attempt: Attempt) -> None:
-    record = c.Record(
-        attempt.epoch, (c.Entry(ANSWERED, None, name, value=answered_data(number, outcome)),), *attempt.out.retrying
-    )
+    record = c.Record(attempt.epoch, (c.Entry(ANSWERED, None, name, value=answered_data(number, outcome)),))
     answer = answer_text(outcome, _storable(attempt, text))
 
     def write(transaction: Transaction) -> None:
