@@ -12,7 +12,10 @@ from typing import Any, Literal
 from unittest import mock
 
 from osprotocol import Context, Execution, current_step, step, task, workflow
+from osprotocol._client.responder import call_of
 from osprotocol._ids import Ids
+from osprotocol._store.messages import send_call
+from osprotocol._store.reader import last_successor
 from osprotocol.errors import OSProtocolError, RunFailedError
 from osprotocol.workflow import known_workflows
 from tests.crash.clock import START_US, ManualClock
@@ -57,6 +60,7 @@ class History:
         waits: how often all runs waited under the last worker.
         due: the answers that will come, each with its time.
         expected: the names of all answers that the code has waited for.
+        replies: by the name of a call, the run that replied last, and its reply.
         failed: the runs that the outage has ended.
         is_retried: the outage is over, and runs have been retried.
         warnings: those of Python and of the runs' logs, if the program may lose a field.
@@ -71,6 +75,7 @@ class History:
     ledger: list[Effect] = field(default_factory=list)
     due: dict[str, tuple[int, Answer]] = field(default_factory=dict)
     expected: list[str] = field(default_factory=list)
+    replies: dict[str, tuple[str, str]] = field(default_factory=dict)
     failed: list[str] = field(default_factory=list)
     is_retried: bool = False
     warnings: list[str] = field(default_factory=list)
@@ -90,6 +95,8 @@ def work(case: Case, database: str, history: History) -> History:
         is_down=lambda: not history.is_retried,
         recover=shift.recover,
         isolates=True,
+        run_of=lambda ctx: ctx._attempt.id,  # reading ctx.id would make a retry doubt its calls
+        replied=lambda run, name, reply: history.replies.update({name: (run, reply)}),
         names={"step": step, "task": task, "workflow": workflow, "Context": Context},
     )
     with (
@@ -192,6 +199,9 @@ class _Shift:
             async for listed in worker.client.runs():
                 lines = await (await worker.client.get(listed.id)).read_logs()
                 history.warnings += [line.message for line in lines if line.level == "warning"]
+        for name, (run_id, reply) in history.replies.items():
+            callee = await worker.client.get(run_id)
+            assert (await callee.call(name, id=name, timeout=1), (await callee.state())[name]) == (reply, reply)
         history.endings = [await _ending(worker, run) for run in runs]
 
     async def _retried(self, runs: list[Any]) -> list[Any]:
@@ -234,10 +244,20 @@ class _Shift:
             for request in [one async for one in client.requests(kind="approval") if one.prompt == name]:
                 with suppress(OSProtocolError):  # it has expired while no worker looked
                     await (request.approve if answer.value else request.reject)(by="ann")
+        elif answer.callee is not None:
+            await _send_call(process, name, answer)
         else:
             await client.send("note", answer.value, key=name, id=name)
         del due[name]
         return True
+
+
+async def _send_call(process: Process, name: str, answer: Answer) -> None:
+    """Send a call as a caller who does not stay for the reply."""
+    call = call_of(name, answer.value, name)
+    await process.engine.writer.execute(
+        lambda one: send_call(one, last_successor(one.find, answer.callee), call, "ann", None)
+    )
 
 
 async def _has_started_runs(process: Process) -> bool:

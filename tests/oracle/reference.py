@@ -256,6 +256,13 @@ class PlainContext:
             raise InputExpiredError("", name)
         return self._answers[key][1]
 
+    async def wait_for_call(self, name: str, type: Any, *, timeout: float | None = None) -> Any:
+        value = await self.wait_for_message(name, type, key=name, timeout=timeout)
+        return SimpleNamespace(value=value, reply=lambda reply: None)
+
+    def publish(self, **values: Any) -> None:
+        pass
+
     async def wait_for_approval(self, prompt: str, *, timeout: float | None = None) -> Any:
         if not await self._arrives(prompt, timeout):
             return SimpleNamespace(outcome="expired")

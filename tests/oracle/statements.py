@@ -240,7 +240,7 @@ class StatementWriter(CallWriter):
         return [f"await ctx.sleep({self.pick(_DELAYS)})"]
 
     def wait(self, scope: Scope) -> Lines:
-        """A message or an approval, which comes before its deadline or not."""
+        """A message, a call or an approval, which comes before its deadline or not."""
         after, timeout = self.draw(st.permutations(_DELAYS))[:2]
         deadline = f", timeout={timeout}" * self.chance(2)
         if self.chance(2):
@@ -291,8 +291,10 @@ class StatementWriter(CallWriter):
         return self.call(self.define(self.name("step"), scope, NOTHING, form=(FUNCTION, NOTHING)), "None")
 
     def _message(self, scope: Scope, after: int, kind: Kind, deadline: str = "") -> str:
-        key = f"message({self._label(scope)}, {after}, {self.pick(kind.variants)!r})"
-        return f"ctx.wait_for_message('note', {kind.annotation}, key={key}{deadline})"
+        sent = f"{self._label(scope)}, {after}, {self.pick(kind.variants)!r}"
+        if self.chance(2):
+            return f"serve(ctx, {sent}, {kind.annotation}{deadline})"
+        return f"ctx.wait_for_message('note', {kind.annotation}, key=message({sent}){deadline})"
 
     def _approval(self, scope: Scope, after: int | None, deadline: str = "") -> str:
         approves = scope.is_behind or not self.chance(3)  # a retry asks again for one that was rejected

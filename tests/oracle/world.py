@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from hashlib import sha256
 from types import ModuleType
 from typing import Any
 
@@ -25,16 +26,18 @@ _BOOM = re.compile(r"boom \d+")
 
 @dataclass(frozen=True)
 class Answer:
-    """A message, or a vote on an approval.
+    """A message, a call, or a vote on an approval.
 
     Attributes:
         after: seconds from the moment at which the code names it. None means never.
         code: an expression for the value of the message, or for whether the vote approves.
+        callee: for a call, the id of the run.
     """
 
     is_vote: bool
     after: int | None
     code: str
+    callee: str | None = None
 
     @property
     def value(self) -> Any:
@@ -54,6 +57,8 @@ class World:
         isolates: whether what a step or a child changes stays there. This is where an engine departs from plain Python,
             so in the reference they change nothing.
         names: `step`, `task`, `workflow` and `Context`.
+        run_of: the id of a context's run.
+        replied: notes the reply of a run to a call.
     """
 
     record: Callable[[str], None]
@@ -63,6 +68,8 @@ class World:
     recover: Callable[[], None]
     isolates: bool
     names: dict[str, Any]
+    run_of: Callable[[Any], str] = lambda ctx: ""
+    replied: Callable[[str, str, str], None] = lambda run, name, reply: None
     _first_try: list[str] = field(default_factory=list)
 
     def effect(self, name: str, *values: Any, down: list[Any] | None = None, flaky: bool = False) -> str:
@@ -96,6 +103,20 @@ class World:
         self.expect(name, Answer(False, after, code))
         return name
 
+    def serve(self, ctx: Any, label: str, after: int, code: str, annotation: Any, timeout: float | None = None) -> Any:
+        """Have the run called. Returns an awaitable that publishes and replies with a description of the value."""
+        name = sha256(label.encode()).hexdigest()[:16]
+        self.expect(name, Answer(False, after, code, self.run_of(ctx)))
+
+        async def reply() -> Any:
+            call = await ctx.wait_for_call(name, annotation, timeout=timeout)
+            ctx.publish(**{name: describe(call.value)})
+            call.reply(describe(call.value))
+            self.replied(self.run_of(ctx), name, describe(call.value))
+            return call.value
+
+        return reply()
+
     def question(self, name: str, after: int | None, approves: bool) -> str:
         """Have a person answer the approval with this prompt."""
         self.expect(name, Answer(True, after, str(approves)))
@@ -109,6 +130,7 @@ class World:
         vars(module).update(self.names, TENANT=TENANT, describe=describe, boom=boom, outage=outage)
         vars(module).update(attempt=self.attempt, recover=self.recover, InputExpiredError=InputExpiredError)
         vars(module).update(effect=self.effect, change=self.change, message=self.message, question=self.question)
+        vars(module).update(serve=self.serve)
         sys.modules[_MODULE] = module
         try:
             exec(compile(source, "<program>", "exec", dont_inherit=True), vars(module))

@@ -140,3 +140,23 @@ async def test_a_backup_is_a_file_that_can_be_opened(tmp_path: Path, url: str) -
         same = await client.get(run.id)
         await same.approve(by="ann")
         assert (await same.result)[1] == "ann"
+
+
+@workflow(name="moving-total")
+async def total(ctx: Context) -> None:
+    value = 0
+    while True:
+        call = await ctx.wait_for_call("add", int)
+        value += call.value
+        ctx.publish(total=value)
+        call.reply(value)
+
+
+async def test_state_and_replies_move_along(tmp_path: Path, url: str) -> None:
+    async with connect(tmp_path / "runs.db") as client:
+        run = await client.start(total)
+        await run.call("add", 2, id="a")
+    _transfer.move(tmp_path / "runs.db", read_address(url))
+    async with connect(url) as client:
+        run = await client.get(run.id)
+        assert (await run.state(), await run.call("add", 2, id="a"), await run.call("add", 3)) == ({"total": 2}, 2, 5)

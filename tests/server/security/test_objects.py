@@ -17,6 +17,8 @@ ON_A_RUN: list[tuple[str, str, Any]] = [
     ("GET", "", None),
     ("DELETE", "", None),
     ("GET", "/steps", None),
+    ("GET", "/state", None),
+    ("POST", "/calls", {"name": "add", "timeoutMs": 1}),
     ("GET", "/logs", None),
     ("GET", "/events", None),
     ("POST", "/pause", {}),
