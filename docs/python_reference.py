@@ -15,6 +15,7 @@ import osprotocol
 from osprotocol import agents, testing
 from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
+from osprotocol.protocol._stream import StreamItem
 
 SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     (
@@ -59,7 +60,7 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     ),
     ("The pytest fixture", testing, ("BlockingVirtualClient", "BlockingClock")),
 )
-RETURNED = {"Client": Schedule}
+RETURNED = {"Client": Schedule, "Execution": StreamItem}
 """A class without a public name, shown after the class whose method returns it."""
 _OBJECTS = {
     "Context": "ctx",

@@ -53,6 +53,8 @@ PARTS_PER_STEP: Final = 10_000
 """Parts of a running step that are kept for readers of `execution.parts()`."""
 PART_BYTES_PER_STEP: Final = 1_048_576
 """These parts together, as JSON."""
+KEPT_STREAM_BYTES: Final = 10 * 1_048_576
+"""The parts that a run with `keep_stream=True` keeps, as they are stored."""
 EVENTS_PER_RUN: Final = 50_000
 """Events in the journal of a run, or of its current chapter. A child run counts as three, however often it waits."""
 EARLIER_EVENTS_PER_RUN: Final = 50_000

@@ -21,6 +21,7 @@ from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError, NotSupportedError
 from osprotocol.protocol._previews import Holder
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -402,6 +403,10 @@ class Engine(Protocol):
 
     def parts(self, run_id: str) -> AsyncIterator[Part]:
         """What the running steps of a run have sent, and send until it ends."""
+
+    def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
+        """The items of a run's stream after a cursor, until it ends. An empty batch means: no more for now."""
+        raise NotSupportedError("execution.stream", self.name)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         """What there is now of `events`, at most `limit`; a negative `limit` gives the newest ones."""

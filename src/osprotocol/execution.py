@@ -44,6 +44,7 @@ from osprotocol.errors import (
     UncommittedRunError,
 )
 from osprotocol.protocol._options import span_ms
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
@@ -350,6 +351,25 @@ class Execution(Generic[R_co]):
         async with contextlib.aclosing(found):
             async for part in found:
                 yield part
+
+    async def stream(self, after: str | None = None) -> AsyncIterator[StreamItem]:
+        """Yield the run's parts, requests and their outcomes, published state and end, in order.
+
+        Survives a crash: every item and its cursor; parts only with ``@workflow(keep_stream=True)``.
+
+        Args:
+            after: the `cursor` of the last item that you have. Default: read from the start.
+
+        Raises:
+            InvalidValueError: `after` is not a cursor of this run.
+        """
+        async with contextlib.aclosing(self._engine.stream_items(self.id, after)) as batches:
+            async for batch in batches:
+                for item in batch:
+                    if item.kind in ("request", "outcome", "end") and not self.status.is_final:
+                        with contextlib.suppress(OSProtocolError):
+                            await self.refresh()  # the caller may act on this handle at once
+                    yield item
 
     # ------------------------------------------------------------------ steering
 

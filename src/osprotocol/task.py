@@ -149,6 +149,7 @@ def task(
     queue: str | None = None,
     expires: timedelta | float | None = None,
     keep: timedelta | float | None = None,
+    keep_stream: bool = False,
     schedule: str | timedelta | None = None,
     zone: str | tzinfo | None = None,
     version: str | None = None,

@@ -388,6 +388,7 @@ class Workflow(Generic[P, R]):
         strict: bool = False,
         queue: str | None = None,
         keep: timedelta | float | None = None,
+        keep_stream: bool = False,
         schedule: str | timedelta | None = None,
         zone: str | tzinfo | None = None,
     ) -> None:
@@ -406,6 +407,9 @@ class Workflow(Generic[P, R]):
         self._title = None if title is None else _title("workflow.title", title, function, self._annotations, first)
         self.queue = queue_name(self.options.queue if queue is None else queue)
         self._keep_ms = span_ms(keep, f"{self.name}.keep")
+        if type(keep_stream) is not bool:
+            raise InvalidOptionError(f"{self.name}.keep_stream", "must be True or False")
+        self._keeps_stream = keep_stream
         self.schedule = declared_rule(self.name, schedule, zone, parameters_of(function)[first:])
 
     def _check(self, function: Callable[..., Any]) -> None:
@@ -590,6 +594,7 @@ def workflow(
     queue: str | None = None,
     expires: timedelta | float | None = None,
     keep: timedelta | float | None = None,
+    keep_stream: bool = False,
     schedule: str | timedelta | None = None,
     zone: str | tzinfo | None = None,
     options: RunOptions | None = None,
@@ -622,6 +627,7 @@ def workflow(function: Any = None, /, **settings: Any) -> Any:
             if storing a value would lose part of it.
         queue: only workers of this queue execute its runs. Default: ``default``.
         keep: seconds, or a timedelta. Workers delete each run, with its child runs, this long after its end.
+        keep_stream: keep what steps send for as long as the run, for `Execution.stream`.
         schedule: when to start runs: a five-field cron expression, a name such as ``@daily``, or a timedelta.
         zone: the time zone of the schedule. Default: UTC.
 

@@ -11,6 +11,7 @@ from osprotocol.context import Context
 from osprotocol.errors import EngineClosedError
 from tests.conformance.scenarios.harness import Latch
 from tests.conformance.scenarios.parts import Reader
+from tests.conformance.scenarios.stream import say
 from tests.http.servers import defined, site
 
 
@@ -64,3 +65,27 @@ async def test_a_client_that_closes_ends_its_readers() -> None:
         with pytest.raises(EngineClosedError):
             await waiting
         latch.opened.set()
+
+
+async def test_a_stream_resumes_after_the_server_was_away() -> None:
+    """Nothing comes twice."""
+    first, last = Latch(), Latch()
+
+    async def speak() -> None:
+        await say("one")
+        await first.step()
+        await say("two")
+        await last.step()
+
+    async def flow(ctx: Context) -> None:
+        await ctx.step(speak)
+
+    async with site() as s, defined(flow) as workflow:
+        items = (await s.client.create_run(workflow).start()).stream()
+        assert (await anext(items)).data == "one"
+        await s.served.close()
+        first.opened.set()
+        await s.serve_again()
+        assert (await anext(items)).data == "two"
+        last.opened.set()
+        assert [one.kind async for one in items] == ["end"]

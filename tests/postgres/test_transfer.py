@@ -12,9 +12,11 @@ from osprotocol import Context, Limit, _transfer, connect, step, workflow
 from osprotocol._postgres.address import read_address
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError
+from tests.conformance.scenarios.stream import read
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until
+from tests.runtime.core.test_stream import saying
 from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres
@@ -160,3 +162,14 @@ async def test_state_and_replies_move_along(tmp_path: Path, url: str) -> None:
     async with connect(url) as client:
         run = await client.get(run.id)
         assert (await run.state(), await run.call("add", 2, id="a"), await run.call("add", 3)) == ({"total": 2}, 2, 5)
+
+
+async def test_a_kept_stream_and_its_cursors_survive_a_move_and_a_backup(tmp_path: Path, url: str) -> None:
+    async with connect(tmp_path / "runs.db"):
+        run = await saying.start([["a", "\0"], ["b"]])
+        items = await read(run)
+    _transfer.move(tmp_path / "runs.db", read_address(url))
+    _transfer.save(read_address(url), tmp_path / "copy.db", 0)
+    for place in (url, tmp_path / "copy.db"):
+        async with connect(place, worker=False) as client:
+            assert await read(await client.get(run.id), items[0].cursor) == items[1:]

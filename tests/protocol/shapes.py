@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta, timezone
 
 from osprotocol.protocol._options import Options
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.budget import Budget
@@ -94,6 +95,7 @@ SHAPES: dict[str, Wire | Options] = {
     "page-of-requests": Page[Request](items=(REQUEST,)),
     "page-of-runs": Page[RunSnapshot](items=(SNAPSHOT,), next_cursor="41"),
     "part": Part(number=3_000_000_001, step="write", key="2", attempt=2, data={"new_text": "Hel"}, missed=4),
+    "stream-item": StreamItem(kind="part", data="Hel", cursor="2-1000000006-2-58bd7692", step="write", key="2"),
     "part-ended": Part(number=3_000_000_001, step="write", key="2", attempt=2, ended=True),
     "progress": PROGRESS,
     "request": REQUEST,

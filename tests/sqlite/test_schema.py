@@ -183,7 +183,9 @@ def test_every_table_is_strict() -> None:
     told = ("webhooks", "deliveries", "devices", "reach", "addresses", "notifications")
     limits = ("deleted_starts", "joined_keys")
     books = ("users", "tokens", "sessions", "links", "replies", "audit", "audit_texts", "settings")
-    assert {row[1]: row[5] for row in tables} == dict.fromkeys((*runs, *outside, *told, *limits, *books), 1)
+    assert {row[1]: row[5] for row in tables} == dict.fromkeys(
+        (*runs, "kept_parts", *outside, *told, *limits, *books), 1
+    )
 
 
 def test_a_migrated_schema_is_the_fresh_schema(tmp_path: Path) -> None:

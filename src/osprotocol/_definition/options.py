@@ -19,7 +19,7 @@ from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.protocol.timeout import Timeout
 
-_SETTINGS = ("name", "version", "title", "options", "strict", "queue", "keep", "schedule", "zone")
+_SETTINGS = ("name", "version", "title", "options", "strict", "queue", "keep", "keep_stream", "schedule", "zone")
 _RUN_OPTIONS = (
     "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget", "expires",
     "on_status_change", "on_complete", "on_failed"

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import dataclasses
 import sys
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -28,10 +28,11 @@ from osprotocol._engine.views import schedules as schedule_views
 from osprotocol._engine.views.large_values import read_parts
 from osprotocol._engine.views.lists import RequestPage, RunPage, last_prunable_key, prunable_keys
 from osprotocol._engine.views.lookup import Find, find_request, find_run
-from osprotocol._engine.views.parts import PartsReader
+from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import count
 from osprotocol._engine.views.steps import read_steps, with_running
+from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._engine.worker.alerts import AlertReporter
 from osprotocol._engine.worker.callbacks import reject_functions
@@ -80,6 +81,7 @@ from osprotocol.errors import (
     StoreError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -545,23 +547,22 @@ class EmbeddedEngine:
         return await self.readers.read(lambda reader: listing.event_heads(reader, key, after, limit))
 
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
-        state, run_by_wakeup = await self.find(run_id), self.worker.running.parts.run_by_wakeup
-        reader = PartsReader(state.id, state.key, self.store.owner)
-        stop = self.router.listeners.add(state.key, reader.on_update)
-        run_by_wakeup[reader.wakeup] = state.key
-        self.router.feed.ensure()
-        try:
-            while not reader.is_over:
-                self._check_open()
-                reader.wakeup.clear()
-                found = await self.readers.read_small(reader.read)
-                for part in found:
+        async with contextlib.aclosing(self.follow(PartsReader(await self.find(run_id)))) as batches:
+            async for batch in batches:
+                for part in batch:
                     yield part
-                if not found and not reader.is_over:
-                    await reader.wait()
-        finally:
-            stop()
-            del run_by_wakeup[reader.wakeup]
+
+    async def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
+        batches = self.follow(StreamReader(await self.find(run_id), after))
+        async with contextlib.aclosing(as_items(batches, partial(item_of, self))) as found:
+            async for items in found:
+                yield items
+
+    def follow(self, follower: RunFollower[T]) -> AsyncGenerator[list[T]]:
+        """Yield what a follower reads, until its run ends."""
+        self.router.feed.ensure()
+        listen = self.router.listeners.add
+        return follower.follow(self.store, self.readers, self.worker.running.parts, listen, self._check_open)
 
     async def whole(self, holder: Holder) -> Holder:
         if not whole_bytes(holder):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import wraps
@@ -19,7 +19,7 @@ from osprotocol._http import bodies
 from osprotocol._http.address import Address, Token
 from osprotocol._http.calls import Calls
 from osprotocol._http.logs import RecentLogs
-from osprotocol._http.parts import parts_of
+from osprotocol._http.parts import parts_of, stream_of
 from osprotocol._http.stream import Stream
 from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load
 from osprotocol._http.watches import Watches
@@ -54,6 +54,7 @@ from osprotocol.errors import (
     WrongLoopError,
 )
 from osprotocol.protocol._previews import Holder
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
@@ -447,6 +448,10 @@ class HttpEngine:
     def parts(self, run_id: str) -> AsyncIterator[Part]:
         self._check_open()
         return parts_of(self.calls, run_id)
+
+    def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
+        """The items of a run's stream after a cursor."""
+        return stream_of(self.calls, run_id, after)
 
     async def whole(self, holder: Holder) -> Holder:
         return holder  # the server has put the value in

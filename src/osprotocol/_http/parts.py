@@ -1,9 +1,11 @@
-"""What the running steps of a run send, from the live stream of the run."""
+"""The parts and the stream of a run, from server-sent events."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import suppress
+from urllib.parse import quote
 
 from pydantic_core import from_json
 
@@ -11,9 +13,12 @@ from osprotocol._http.bodies import run_path
 from osprotocol._http.calls import Calls
 from osprotocol._http.updates import ReceivedUpdate, as_promised, load
 from osprotocol.errors import UnreachableError
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Part
 
 _AGAIN_S = 1.0
+_CURSOR_CHARACTERS = 100
+"""More than any cursor has, and few enough for a URL."""
 
 
 async def parts_of(calls: Calls, run_id: str) -> AsyncIterator[Part]:
@@ -40,4 +45,23 @@ async def parts_of(calls: Calls, run_id: str) -> AsyncIterator[Part]:
             if not last.ended:
                 yield last.model_copy(update={"data": None, "missed": 0, "ended": True})
         last_by_key.clear()
+        await asyncio.sleep(_AGAIN_S)
+
+
+async def stream_of(calls: Calls, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
+    """The items after a cursor, until the run ends. A stream that was cut resumes after its last item."""
+    while True:
+        query = "" if after is None else f"?after={quote(str(after)[:_CURSOR_CHARACTERS], errors='replace')}"
+        with suppress(UnreachableError):  # it may be back soon
+            async with calls.stream(run_path(run_id, "/stream") + query, {}) as messages:
+                async for message in messages:
+                    if message.event == "end":
+                        return
+                    if message.event == "message" and message.data:
+                        with as_promised():
+                            item = load(StreamItem, from_json(message.data))
+                        after = item.cursor
+                        yield [item]
+                        if item.kind == "end":
+                            return
         await asyncio.sleep(_AGAIN_S)

@@ -35,7 +35,7 @@ from osprotocol.errors import (
     UntrustedDatabaseError,
 )
 
-SCHEMA_VERSION = 15
+SCHEMA_VERSION = 16
 SCHEMA = read_sql("_sqlite", "runs.sql") + read_sql("_sqlite", "books.sql")
 """The tables of a new file."""
 MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in range(2, SCHEMA_VERSION + 1)}
@@ -296,9 +296,10 @@ def open_alone(path: Path) -> apsw.Connection:
 
 
 def tables_of(connection: apsw.Connection) -> list[tuple[str, list[str]]]:
-    """The tables with their columns: users first, which others refer to; requests last, whose triggers read runs."""
+    """The tables with their columns: users first, which others refer to; last those that need the runs."""
     names = connection.execute(
-        "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name <> 'users', name = 'requests'"
+        "SELECT name FROM sqlite_schema WHERE type = 'table' "
+        "ORDER BY name <> 'users', name IN ('requests', 'kept_parts')"
     ).fetchall()
     return [
         (str(name), [str(column) for _, column, *_ in connection.execute(f"PRAGMA table_info({name})")])

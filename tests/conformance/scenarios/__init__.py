@@ -19,6 +19,7 @@ _FILES = (
     "surface",
     "titles",
     "parts",
+    "stream",
     "attending",
     "listing",
     "journal",

@@ -55,6 +55,7 @@ _REQUESTS = (
     _get("/statistics/failures", "endedAfter=2026-01-01T00:00:00Z&columns=5&workflow=api-fail"),
     _get("/statistics/histogram", "endedBefore=2026-01-01T00:00:00Z&label=a=b&failure=4a0931474bb1"),
     _get("/workflows"),
+    _get("/runs/DONE/stream"),
     _get("/runs/DONE/events", "after=1&logsAfter=2", f"accept: {_STREAM}\nlast-event-id: 2"),
     _get("/runs", "", "origin: http://127.0.0.1:8321\nsec-fetch-site: same-origin\ncookie: a=b; c=d"),
     _get("/runs", "", "authorization: Bearer osp_x\nhost: runs.example.org\ncontent-length: 5"),

@@ -21,6 +21,7 @@ ON_A_RUN: list[tuple[str, str, Any]] = [
     ("POST", "/calls", {"name": "add", "timeoutMs": 1}),
     ("GET", "/logs", None),
     ("GET", "/events", None),
+    ("GET", "/stream", None),
     ("POST", "/pause", {}),
     ("POST", "/resume", {}),
     ("POST", "/cancel", {}),

@@ -22,6 +22,7 @@ from osprotocol._values.redaction import MASK, redact, redact_json, redact_text
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.auth import csrf, passwords
+from tests.conformance.scenarios.stream import say
 from tests.server.security.world import OURS, PASSWORD, RawStream, World, world
 from tests.services.opening import services_of
 
@@ -563,3 +564,28 @@ async def test_a_guess_of_what_is_blacked_out_cannot_be_proved() -> None:
             shown = (await http.get(f"/api/v1/requests/{request.id}")).json()
         assert MASK in shown["prompt"]
         assert shown["digest"] == MASK
+
+
+@workflow(name="streaming-secrets", keep_stream=True)
+async def streaming_secrets(ctx: Context) -> Account:
+    account = Account(user="ann", pin_code="canary")
+    await ctx.step(say, {"password": "canary"}, "use sk-", "canary" * 2, "canary" * 2, " at http://localhost", ":80")
+    await ctx.wait_for_approval("Use it?", payload=account, edit=Account, timeout=0)
+    return account
+
+
+async def test_a_viewer_gets_no_secret_from_any_cursor_of_a_stream() -> None:
+    """Not even one that is split across parts. What only looked like the start of a secret arrives whole."""
+    async with world() as it, it.http("viewer") as http:
+        run = await it.client.create_run(streaming_secrets).start()
+        await run.result
+
+        async def items_after(cursor: str) -> list[Any]:
+            text = (await http.get(f"/api/v1/runs/{run.id}/stream", headers={"Last-Event-ID": cursor})).text
+            assert "canary" not in text
+            return [json.loads(one.partition("data: ")[2]) for one in text.split("\n\n") if one.startswith("id: ")]
+
+        items = await items_after("")
+        assert "".join(one["data"] for one in items[1:-3]) == f"use {MASK} at http://localhost:80"
+        for number, item in enumerate(items, 1):
+            assert await items_after(item["cursor"]) == items[number:]

@@ -35,6 +35,7 @@ _DELETE_QUERIES = (
     "delete_hook",
     "delete_taken",
     "delete_parts",
+    "delete_kept_parts",
     "delete_joined_keys",
     "delete_abandoned_deliveries",
 )

@@ -3,79 +3,115 @@
 from __future__ import annotations
 
 import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, Generic, TypeVar
 
-from osprotocol._runtime.core.parts import NUMBERS
-from osprotocol._store.interface import Reader
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.parts import NUMBERS, LiveParts
+from osprotocol._store.interface import Reader, Store
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.json import decode
-from osprotocol.engine import Update
+from osprotocol.engine import Listener, Update
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
+
+T = TypeVar("T")
 
 _ROWS_AT_ONCE = 100
 _SOON_S = 0.05
 _LATER_S = 0.2
 
 
-class PartsReader:
-    """Reads parts from its own cursor. Nothing is retained for it, so a late reader misses the oldest parts.
-
-    Args:
-        run_id: the run.
-        key: its row.
-        owner: the worker of this process; None if it has none.
+class RunFollower(ABC, Generic[T]):
+    """Reads a run again whenever it may have new events or parts.
 
     Attributes:
-        wakeup: set when there may be more parts.
+        has_more: the last read stopped early.
         is_over: the run has ended, and everything was read.
     """
 
-    def __init__(self, run_id: str, key: int, owner: int | None) -> None:
-        self.wakeup = asyncio.Event()
-        self.is_over = False
-        self._run_id = run_id
-        self._key = key
-        self._owner = owner
-        self._last = 0
-        self._ended_before: dict[str, int] | None = None
-        self._open: dict[str, tuple[Part, int]] = {}
-        self._is_elsewhere = False
+    def __init__(self, run: RunState) -> None:
+        self.run_id, self.key = run.id, run.key
+        self.has_more = self.is_over = False
+        self._wakeup = asyncio.Event()
+        self._owner = run.owner
         self._pause_s = _SOON_S
 
-    def on_update(self, update: Update | None) -> None:
-        """Wake the reader because the run has changed."""
-        self._pause_s = _SOON_S
-        self.wakeup.set()
+    @abstractmethod
+    def read(self, reader: Reader) -> list[T]:
+        """Return what is new since the last call."""
 
-    async def wait(self) -> None:
-        """Wait until there may be more parts. Other processes send no notification of theirs, so these are polled."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._pause_s if self._is_elsewhere else None):
-                await self.wakeup.wait()
-        self._pause_s = min(2 * self._pause_s, _LATER_S)
-
-    def read(self, reader: Reader) -> list[Part]:
-        """Return the parts that were sent since the last call.
+    def load(self, reader: Reader) -> RunState:
+        """Return the run's state. Call it first: when the run has ended, all of its parts are there.
 
         Raises:
             RunNotFoundError: the run was deleted.
         """
-        state = reader.load(self._key)  # first: when it has ended, all of its parts are there
-        if state is None or state.id != self._run_id:
-            raise RunNotFoundError(self._run_id)
+        state = reader.load(self.key)
+        if state is None or state.id != self.run_id:
+            raise RunNotFoundError(self.run_id)
+        self._owner = state.owner
+        return state
+
+    def _on_update(self, update: Update | None) -> None:
+        """Wake the reader because the run has changed."""
+        self._pause_s = _SOON_S
+        self._wakeup.set()
+
+    async def follow(
+        self,
+        store: Store,
+        readers: ReaderPool,
+        live: LiveParts,
+        listen: Callable[[int, Listener], Callable[[], None]],
+        check_open: Callable[[], None],
+    ) -> AsyncGenerator[list[T]]:
+        """Yield what is new, and an empty list before each wait. Other processes announce no parts, so this polls."""
+        live.run_by_wakeup[self._wakeup] = self.key
+        stop = listen(self.key, self._on_update)
+        try:
+            while not self.is_over:
+                check_open()
+                self._wakeup.clear()
+                found = await readers.read_small(self.read)
+                if found or not self.has_more:
+                    yield found
+                if found or self.has_more:
+                    self._pause_s = _SOON_S
+                    await asyncio.sleep(0)  # or a long stream would block the event loop
+                elif not self.is_over:
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(None if self._owner in (None, store.owner) else self._pause_s):
+                            await self._wakeup.wait()
+                    self._pause_s = min(2 * self._pause_s, _LATER_S)
+        finally:
+            stop()
+            del live.run_by_wakeup[self._wakeup]
+
+
+class PartsReader(RunFollower[Part]):
+    """Reads parts from its own cursor. Nothing is retained for it, so a late reader misses the oldest parts."""
+
+    def __init__(self, run: RunState) -> None:
+        super().__init__(run)
+        self._last = 0
+        self._ended_before: dict[str, int] | None = None
+        self._open: dict[str, tuple[Part, int]] = {}
+
+    def read(self, reader: Reader) -> list[Part]:
+        state = self.load(reader)
         held_since = (state.epoch + (state.owner is None)) * NUMBERS
         is_rewound = self._last >= (state.epoch + 1) * NUMBERS  # a failover has lost the claim
         if self._ended_before is None or is_rewound:
             self._last = held_since - 1
-            self._ended_before = dict(reader.rows("ended_parts", (self._key,)))
-        rows = reader.rows("parts_of_run", (self._key, self._last, _ROWS_AT_ONCE))
+            self._ended_before = dict(reader.rows("ended_parts", (self.key,)))
+        rows = reader.rows("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE))
         found = [part for row in rows for part in self._take(*row)]
-        if found:
-            self._pause_s = _SOON_S
-        if len(rows) < _ROWS_AT_ONCE:
+        self.has_more = len(rows) == _ROWS_AT_ONCE
+        if not self.has_more:
             self.is_over = state.is_final
-            self._is_elsewhere = state.owner not in (None, self._owner)
             found += [self._end(key) for key, (last, _) in list(self._open.items()) if last.number < held_since]
         return found
 

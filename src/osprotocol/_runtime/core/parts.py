@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import deque
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -13,6 +14,8 @@ from weakref import WeakKeyDictionary
 from osprotocol import _limits
 from osprotocol._clock import loop_s
 from osprotocol._error_log import ErrorLog
+from osprotocol._store import kept_parts
+from osprotocol._store.kept_parts import Segment
 from osprotocol._store.transaction import FunctionOperation, Operation
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineClosedError
@@ -32,6 +35,8 @@ _BYTES_PER_S = 1_048_576
 """If steps send faster than this, the oldest parts are dropped."""
 _KEPT_S = 2.0
 """The least time that readers have to read the last parts of a step that has ended."""
+_COMPACT_AFTER_BYTES, _BYTES_PER_WRITE = 262_144, 2_048
+"""A kept stream is compacted when a try ends, and when so much was added. Each write counts as some bytes more."""
 
 
 class Row(NamedTuple):
@@ -41,6 +46,7 @@ class Row(NamedTuple):
         number: of the first, in the run.
         sent_before: how many parts the try had sent before.
         data: JSON of the list of them; None when the try has ended.
+        epoch: of the claim; None if the stream reads these parts from the kept ones.
     """
 
     run: int
@@ -50,6 +56,8 @@ class Row(NamedTuple):
     attempt: int
     sent_before: int
     data: str | None
+    chapter: int
+    epoch: int | None
 
 
 class StepParts:
@@ -59,16 +67,22 @@ class StepParts:
 
     Attributes:
         sent: how many parts so far.
+        taken: how many of them have left the buffer, or were dropped before those.
+        is_kept: the run keeps its stream, so the buffer is bounded by KEPT_STREAM_BYTES instead.
     """
 
-    __slots__ = ("_bytes", "_is_over", "_lock", "_stored", "_stored_bytes", "_stored_parts", "_waiting", "sent")
+    __slots__ = (
+        "_bytes", "_is_over", "_lock", "_stored", "_stored_bytes", "_stored_parts", "_waiting",
+        "is_kept", "sent", "taken",
+    )  # fmt: skip
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_kept: bool = False) -> None:
+        self.is_kept = is_kept
         self._lock = threading.Lock()
         self._is_over = False
         self._waiting: deque[bytes] = deque()
         self._stored: deque[tuple[int, int, int]] = deque()
-        self._bytes = self._stored_parts = self._stored_bytes = self.sent = 0
+        self._bytes = self._stored_parts = self._stored_bytes = self.sent = self.taken = 0
 
     def add(self, part: bytes) -> bool:
         """Buffer a part, unless the try has ended. Return whether the buffer was empty before."""
@@ -78,7 +92,11 @@ class StepParts:
             self._waiting.append(part)
             self._bytes += len(part)
             self.sent += 1
-            while _is_too_much(len(self._waiting), self._bytes):
+            while (
+                self._bytes + len(self._waiting) > _limits.KEPT_STREAM_BYTES
+                if self.is_kept
+                else _is_too_much(len(self._waiting), self._bytes)
+            ):
                 self._bytes -= len(self._waiting.popleft())
             return len(self._waiting) == 1
 
@@ -87,6 +105,7 @@ class StepParts:
         with self._lock:
             self._is_over = self._is_over or is_over
             taken, self._waiting, self._bytes = list(self._waiting), deque(), 0
+            self.taken = self.sent
             return self.sent - len(taken), taken
 
     def store(self, number: int, parts: int, size: int) -> int | None:
@@ -126,9 +145,35 @@ class _Batch:
 
     def write(self, transaction: Transaction) -> None:
         if self.rows:
-            transaction.execute("add_parts", encode(self.rows))
+            transaction.execute(
+                "add_parts", encode([(*row[:-1], _event_before(transaction, row)) for row in self.rows])
+            )
         if self.deletions:
             transaction.execute("drop_parts", encode(self.deletions))
+
+
+def _event_before(transaction: Transaction, row: Row) -> int | None:
+    """Return the event that a row follows in its run's stream; None if the row is not in the stream."""
+    if row.epoch is None or (state := transaction.state_if_any(row.run)) is None:
+        return None
+    return state.event if state.is_owned(row.epoch) else None
+
+
+def _allot(next_by_run: WeakKeyDictionary[Attempt, int], run: Attempt, count: int) -> int:
+    """Take the next numbers of a run, and return the first."""
+    number = max(next_by_run.get(run, 0), run.epoch * NUMBERS)  # a warm attempt outlives its claim
+    next_by_run[run] = number + count
+    return number
+
+
+def _in_rows(parts: list[bytes]) -> Iterator[list[bytes]]:
+    """Split parts into rows that are small enough to be read at once, and dropped one by one."""
+    start = size = 0
+    for end, part in enumerate(parts, 1):
+        size += len(part) + 1
+        if size >= kept_parts.ROW_BYTES or end - start == _limits.PARTS_PER_STEP or end == len(parts):
+            yield parts[start:end]
+            start, size = end, 0
 
 
 class LiveParts:
@@ -145,6 +190,8 @@ class LiveParts:
         self._loop = asyncio.get_running_loop()
         self.run_by_wakeup: dict[asyncio.Event, int] = {}
         self._next: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._next_kept: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._uncompacted: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
         self._sending: dict[RunningStep, None] = {}
         self._storing: asyncio.TimerHandle | None = None
         self._free_at = 0.0
@@ -155,6 +202,11 @@ class LiveParts:
         self._older: list[Deletion] = []
         self._deletion_timer: asyncio.TimerHandle | None = None
         self._errors = ErrorLog()
+
+    def begin(self, step: RunningStep) -> None:
+        """Mark a try that may not be the first in a kept stream: readers discard even if it sends nothing."""
+        if step.attempt > 1 or step.run.epoch > 1:
+            self._keep(step, [(1, "[]")])
 
     def wait(self, step: RunningStep) -> None:
         """Schedule a write of a running step's buffered parts."""
@@ -176,20 +228,49 @@ class LiveParts:
     def _take(self, step: RunningStep, *, is_over: bool = False) -> None:
         """Move the buffered parts of a step into the next batch."""
         assert step.parts is not None
+        taken = step.parts.taken
         before, parts = step.parts.take(is_over=is_over)
-        if parts:
-            data = b"[%b]" % b",".join(parts)
-            batch, row = self._next_batch(), self._row(step, before, len(parts), data.decode())
+        if before > taken:  # an unused number is a gap in the stream
+            _allot(self._next_kept if step.parts.is_kept else self._next, step.run, 1)
+        kept: list[tuple[int, str | None]] = []
+        for some in _in_rows(parts) if step.parts.is_kept else filter(None, [parts]):
+            data = b"[%b]" % b",".join(some)
+            batch, row = self._next_batch(), self._row(step, before, len(some), data.decode())
             batch.rows.append(row)
-            delete_through = step.parts.store(row.number, len(parts), len(data))
+            kept.append((len(some), row.data))
+            before += len(some)
+            delete_through = step.parts.store(row.number, len(some), len(data))
             if delete_through is not None:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
+        if step.parts.is_kept and (kept or is_over):
+            self._keep(step, [*kept, (1, None)] if is_over else kept)
+        step.run.out.end_group()
+
+    def _keep(self, step: RunningStep, counts_and_data: list[tuple[int, str | None]]) -> None:
+        """Store segments in order with the run's records, so that no step has an outcome without its parts."""
+        run, segments = step.run, list[Segment]()
+        for count, data in counts_and_data:
+            first, chapter = _allot(self._next_kept, run, count), run.replay.chapter
+            segments.append(Segment(first, first + count - 1, 0, chapter, step.position, step.name, step.attempt, data))
+        added = self._uncompacted.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
+        added += sum(len(one.data or "") for one in segments)
+        compacts = segments[-1].data is None or added > _COMPACT_AFTER_BYTES
+        self._uncompacted[run] = 0 if compacts else added
+
+        def done(operation: Operation) -> None:
+            if operation.error is not None:
+                run.on_write_rejected(operation.error)
+            self._wake({run.key})
+
+        if not run.unwinding:
+            write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
+            run.out.transact(write, done)
 
     def _row(self, step: RunningStep, before: int, parts: int, data: str | None) -> Row:
         run = step.run
-        number = self._next.get(run, run.epoch * NUMBERS)
-        self._next[run] = number + parts
-        return Row(run.key, number, step.position, step.name, step.attempt, before, data)
+        number = _allot(self._next, run, parts)
+        epoch = None if run.workflow._keeps_stream else run.epoch
+        return Row(run.key, number, step.position, step.name, step.attempt, before, data, run.replay.chapter, epoch)
 
     def end(self, step: RunningStep) -> None:
         """End a try: store its last parts before its outcome, and its end marker after the outcome."""
@@ -241,7 +322,9 @@ class LiveParts:
         if size:
             self._free_at = now + max(_ROUND_S, _FREE * (now - batch.began_at), size / _BYTES_PER_S)
         self._store_soon()
-        runs = {row.run for row in batch.rows}
+        self._wake({row.run for row in batch.rows})
+
+    def _wake(self, runs: set[int]) -> None:
         for wakeup, run in self.run_by_wakeup.items():
             if run in runs:
                 wakeup.set()

@@ -227,7 +227,7 @@ class RunningStep(CurrentStep):
     def send_part(self, part: bytes) -> None:
         """Send checked JSON."""
         with _creating_parts:
-            parts = self.parts = self.parts or StepParts()
+            parts = self.parts = self.parts or StepParts(is_kept=self.run.workflow._keeps_stream)
         if parts.add(part):
             self.run.worker.on_loop(self.run.worker.running.send, self)
 
@@ -266,6 +266,8 @@ class RunningSteps:
     def begin(self, step: RunningStep) -> None:
         """Register a step that starts executing."""
         self.steps[step] = None
+        if step.run.workflow._keeps_stream:
+            self.parts.begin(step)
         if self._timer is None:
             self._timer = step.run.loop.call_later(_CHECK_INTERVAL_S, self._record_long_steps)
 

@@ -209,6 +209,10 @@ class WriteBuffer:
         """Run a function in a transaction, in order with all other writes."""
         self._put(FunctionWrite(self, run, done))
 
+    def end_group(self) -> None:
+        """Let later records follow what others have queued by now, instead of joining earlier records."""
+        self._recorded = None
+
     def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
         if self.deferred:
             self._write_deferred()

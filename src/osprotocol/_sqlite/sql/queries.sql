@@ -110,8 +110,13 @@ SELECT id, run, number, at, type, status, position, name, digest, started_at, va
 ORDER BY id DESC LIMIT ?;
 
 -- name: add_parts
-INSERT INTO parts (run, number, position, name, attempt, sent_before, data)
-SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6 FROM json_each(?);
+INSERT INTO parts (run, number, position, name, attempt, sent_before, data, chapter, event)
+SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7, value ->> 8
+FROM json_each(?);
+
+-- The writer holds the whole file.
+-- name: hold_run
+SELECT 1 WHERE ? IS NULL;
 
 -- name: drop_parts
 DELETE FROM parts WHERE rowid IN (

@@ -24,7 +24,8 @@
 -- logs          Lines of the runs' logs, bounded per run. `position` is that of the step which `step` names.
 -- parts         What running steps send out. Rows of a step are there while it runs and a few seconds longer. `number` is
 --               that of the first part in the JSON list `data`; a row without one says that the step has ended. Nothing else
---               depends on this table.
+--               depends on this table. In the run's stream, a row follows `event`; without one, it is not in the stream.
+-- kept_parts    What the steps of a run with keep_stream have sent, up to part `number`; see _store/kept_parts.py.
 -- large_values  JSON that is too large for a record, in parts, by the SHA-256 of the whole: what is the same is there
 --               once.
 -- large_uses    Which run has which of them; a message is a negative number. A value goes with its last use.
@@ -289,6 +290,16 @@ CREATE TABLE parts (
   attempt INTEGER NOT NULL,
   sent_before INTEGER NOT NULL,
   data TEXT,
+  chapter INTEGER,
+  event INTEGER,
+  PRIMARY KEY (run, number)
+) STRICT;
+
+CREATE TABLE kept_parts (
+  run INTEGER NOT NULL,
+  number INTEGER NOT NULL,
+  size INTEGER NOT NULL,
+  data TEXT NOT NULL,
   PRIMARY KEY (run, number)
 ) STRICT;
 

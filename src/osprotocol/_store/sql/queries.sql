@@ -575,6 +575,33 @@ DELETE FROM receivers WHERE name = ?;
 -- name: parts_of_run
 SELECT number, position, name, attempt, sent_before, data FROM parts WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
 
+-- name: stream_events
+SELECT number, at, type, status, position, name, digest, started_at,
+       CASE WHEN type IN ('request.opened', 'request.changed', 'request.reopened', 'request.closed', 'state.published',
+         'run.completed', 'run.failed', 'run.cancelled') THEN value END, NULL
+FROM journal WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
+
+-- A deploy may change keep_stream, so a run can have both kinds.
+-- name: stream_parts
+SELECT number, event, chapter, position, name, attempt, data FROM parts WHERE run = ?1 AND number > ?2 AND event IS NOT NULL
+UNION ALL SELECT number, NULL, NULL, NULL, NULL, NULL, data FROM kept_parts WHERE run = ?1 AND number > ?2
+ORDER BY number LIMIT ?3;
+
+-- name: keep_parts
+INSERT INTO kept_parts (run, number, size, data) VALUES (?, ?, ?, ?);
+
+-- name: kept_sizes
+SELECT number, size FROM kept_parts WHERE run = ? AND number >= ? ORDER BY number;
+
+-- name: kept_parts_after
+SELECT data FROM kept_parts WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
+
+-- name: drop_kept_parts
+DELETE FROM kept_parts WHERE run = ? AND number BETWEEN ? AND ?;
+
+-- name: delete_kept_parts
+DELETE FROM kept_parts WHERE run = ?;
+
 -- name: ended_parts
 SELECT position, max(number) FROM parts WHERE run = ? AND data IS NULL GROUP BY position;
 

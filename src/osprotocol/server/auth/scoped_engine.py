@@ -19,6 +19,7 @@ from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.lookup import find_each, find_run
 from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
+from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._ids import check_id, typed_id
 from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
@@ -27,7 +28,7 @@ from osprotocol._store.reader import Reader
 from osprotocol._values.annex import notes_in
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
 from osprotocol._values.redaction import SECRETS, PieceRedactor, has_token, redact, redact_json, redact_text
-from osprotocol.engine import EventHead, Filter, Listener, RequestFilter, Update
+from osprotocol.engine import Engine, EventHead, Filter, Listener, RequestFilter, Update
 from osprotocol.errors import (
     AmbiguousRunIdError,
     InvalidOptionError,
@@ -37,6 +38,7 @@ from osprotocol.errors import (
     ValueNotFoundError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -201,6 +203,19 @@ class ScopedEngine:
                     text = redactor_by_key.setdefault(part.key, PieceRedactor(fully=self._fully)).add(part.data)
                     visible = visible.model_copy(update={"data": text})
                 yield visible
+
+    async def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
+        """Yield the batches of a run's stream, scoped and redacted."""
+        run = await self._engine.find((await self.get(run_id)).run_id)
+
+        async def convert(event: Event) -> StreamItem:
+            visible = redact_event(await self._scope.event(event), fully=self._fully, workflow=run.workflow)
+            return await item_of(cast("Engine", self), visible)
+
+        batches = self._engine.follow(StreamReader(run, after, self._fully))
+        async with aclosing(as_items(batches, convert)) as found:
+            async for items in found:
+                yield items
 
     async def whole(self, holder: Holder) -> Holder:
         """Load the large values of an event, step or request, and redact them like small ones."""

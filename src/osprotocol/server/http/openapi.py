@@ -14,6 +14,7 @@ from pydantic_core import PydanticOmit, core_schema
 
 from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.http import Problem
 from osprotocol.server.auth.permissions import Permission
@@ -120,7 +121,7 @@ def describe(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
     document = get_openapi(title=app.title, version=app.version, description=app.description, routes=app.routes)
     document["servers"] = [{"url": "/"}]
     routes = {route.name: route for router in routers for route in router.routes if isinstance(route, APIRoute)}
-    models: set[type[BaseModel]] = {Problem, Part}  # live streams send `Part`
+    models: set[type[BaseModel]] = {Problem, Part, StreamItem}  # live streams send the last two
     for path, item in document["paths"].items():
         for method, operation in item.items():
             route = routes[operation["operationId"]]

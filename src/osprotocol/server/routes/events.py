@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import accumulate
 from typing import Annotated
 
@@ -10,6 +11,7 @@ from starlette.responses import Response
 
 from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol._engine.views.stream import parse_cursor
 from osprotocol.engine import Update
 from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol.events import Event, Page
@@ -20,7 +22,7 @@ from osprotocol.server.http.responses import reply_items, reply_whole_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import Here, ScopedState
 from osprotocol.server.streaming.frames import MEDIA_TYPE, control_frame
-from osprotocol.server.streaming.stream import EventStream
+from osprotocol.server.streaming.stream import EventStream, ItemStream
 
 router = api_router("events")
 
@@ -117,6 +119,33 @@ async def list_run_events(
     events = found if newest else _fitting(found)
     more = newest or len(found) == limit or len(events) < len(found)
     return reply_whole_items(engine, events, str(events[-1].number if events else after) if more else None)
+
+
+@router.get(
+    "/runs/{run_id}/stream",
+    response_class=Response,
+    responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidValueError, kind=MEDIA_TYPE),
+)
+async def stream_run(
+    run_id: str,
+    request: Request,
+    here: Here,
+    who: Reader,
+    after: Annotated[str | None, Query(description="Only the items after the one with this cursor.")] = None,
+    last_event_id: LastEventId = None,
+) -> Response:
+    """Follow a run's parts, requests, outcomes, state and end as server-sent events. Each is a ``StreamItem``.
+
+    Without ``Accept: text/event-stream``, the response ends after the items that exist now.
+    """
+    run, cursor = await here.engine.get(run_id), last_event_id or after
+    parse_cursor(cursor, run.run_id, run.event)
+    authenticator, hub = authenticator_of(request), here.hub
+    rights_change = partial(authenticator.wait_for_rights_change, request, who, hub.pace.recheck_s)
+    subscription = await hub.subscribe(who, run.run_id)
+    response = ItemStream(hub, here.engine, subscription, rights_change, authenticator.watch(request, who), 0)
+    response.cursor, response.waits = cursor, _wants_stream(request)
+    return response
 
 
 @router.get("/events", responses=responses_of(Page[Event], *READ_ERRORS, kind=MEDIA_TYPE))

@@ -10,6 +10,7 @@ from pydantic_core import to_json
 from osprotocol._values.redaction import redact_json
 from osprotocol.engine import Engine
 from osprotocol.protocol._previews import whole_bytes
+from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.events import Event, LogLine, Part
 from osprotocol.server.auth.redaction import redact_event
@@ -98,6 +99,11 @@ def log_frames(run_id: str, lines: Iterable[LogLine]) -> bytes:
 def part_frame(part: Part) -> bytes:
     """Return the frame for a part that a running step sent. Like a log line, it has no id."""
     return b"event: part\ndata: %b\n\n" % json_of(part)
+
+
+def item_frames(items: Iterable[StreamItem]) -> bytes:
+    """Return frames for items of a run's stream, with their cursors as ids."""
+    return b"".join([b"id: %b\ndata: %b\n\n" % (item.cursor.encode(), json_of(item)) for item in items])
 
 
 def control_frame(name: str, **fields: Any) -> bytes:

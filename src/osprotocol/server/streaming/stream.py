@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from contextlib import aclosing
 from operator import attrgetter
 from typing import Any
 
@@ -26,6 +27,7 @@ from osprotocol.server.streaming.frames import (
     Batch,
     Entry,
     control_frame,
+    item_frames,
     log_frames,
     part_frame,
 )
@@ -253,6 +255,38 @@ class EventStream(Response):
             self._logs_after = lines[-1].number
         self._hub.sent += len(lines)
         return log_frames(run_id, lines)
+
+
+class ItemStream(EventStream):
+    """Sends the items of `Execution.stream` after `cursor`, at the client's pace. It ends like a stream of events."""
+
+    cursor: str | None = None
+    waits = True
+    """Whether it waits for further items."""
+
+    async def _send_parts(self, run_id: str, send: Send) -> None:
+        try:
+            async with aclosing(self._engine.stream_items(run_id, self.cursor)) as batches:
+                async for items in batches:
+                    self._hub.sent += len(items)
+                    if items:
+                        await self._send(send, item_frames(items))
+                    if self._subscription.finished.is_set() or not (items or self.waits):
+                        return
+            await self._send(send, control_frame("end", status=(await self._engine.get(run_id)).status))
+        except RunNotFoundError:
+            pass  # the client learns of it when it reconnects
+        except Exception as error:  # noqa: BLE001 - nobody awaits this task
+            self._hub.errors.report("cannot send the stream of a run", error)
+        finally:
+            self._subscription.finish()
+
+    async def _chunks(self) -> AsyncIterator[bytes]:
+        while not self._subscription.finished.is_set():
+            try:
+                await asyncio.wait_for(self._subscription.finished.wait(), self._hub.pace.heartbeat_s)
+            except TimeoutError:
+                yield HEARTBEAT
 
 
 async def _wait_for_disconnect(receive: Receive) -> None:

@@ -1,0 +1,28 @@
+"""`StreamItem`: what `Execution.stream` yields."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from osprotocol.protocol._wire import Wire
+from osprotocol.protocol.large import LargeValue
+
+
+class StreamItem(Wire):
+    """An item of `Execution.stream`. Skip kinds that you do not know: a newer server may have more.
+
+    Attributes:
+        kind: ``part``, ``discard``, ``request``, ``outcome``, ``state``, ``gap`` or ``end``.
+        data: plain JSON; for a part, what the step sent.
+        cursor: pass it as `after` to get the items that follow this one.
+        step: the name of the step, for a part or a discard.
+        key: identifies that step in the run. A discard withdraws the earlier parts with its key.
+        large: set if `data` has a result or state over 64 KiB. Over 1 MiB, it has only a preview.
+    """
+
+    kind: str
+    data: Any = None
+    cursor: str
+    step: str | None = None
+    key: str | None = None
+    large: LargeValue | None = None
