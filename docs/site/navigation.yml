@@ -42,6 +42,7 @@
     - SQLite and PostgreSQL: engines.md
     - retention.md
     - monitoring.md
+    - pausing.md
     - logging.md
     - tracing.md
     - console.md

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, tzinfo
 from functools import partial
@@ -13,6 +14,7 @@ from osprotocol import _compat, _limits
 from osprotocol._client import current
 from osprotocol._client.bulk import ids_in_order, steer
 from osprotocol._client.pagination import Listing
+from osprotocol._client.pauses import set_paused
 from osprotocol._client.responder import Responder, message_of
 from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._ids import typed_id
@@ -24,6 +26,7 @@ from osprotocol.engine import Engine, Filter, RequestFilter, runs_of, to_retry, 
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
+from osprotocol.protocol._pauses import PauseKind
 from osprotocol.protocol.events import BulkResult, Event, Page, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -337,6 +340,35 @@ class Client:
 
     async def _steer(self, command: c.Steering, runs: AsyncIterator[RunSnapshot]) -> list[BulkResult]:
         return [result async for result in steer(self._engine, await ids_in_order(runs, command), command)]
+
+    # ----------------------------------------------------------------- pauses
+
+    async def pause_queue(self, name: str, *, reason: str | None = None, by: str | None = None) -> None:
+        """Stop executing the runs of a queue until `resume_queue`. Running steps finish, and new runs wait.
+
+        Logs a warning for each worker that may still begin steps, such as one of an earlier release.
+
+        Survives a crash: the pause, once this returns.
+        """
+        await self._set_paused("queue", name, True, reason, by)
+
+    async def resume_queue(self, name: str, *, by: str | None = None) -> None:
+        """End the pause of a queue. Paused workflows and paused runs in it stay paused."""
+        await self._set_paused("queue", name, False, None, by)
+
+    async def pause_workflow(
+        self, name: str | Workflow[..., Any], *, reason: str | None = None, by: str | None = None
+    ) -> None:
+        """Like `pause_queue`, for the runs of a workflow or task in all queues."""
+        await self._set_paused("workflow", name.name if isinstance(name, Workflow) else name, True, reason, by)
+
+    async def resume_workflow(self, name: str | Workflow[..., Any], *, by: str | None = None) -> None:
+        """End the pause of a workflow. Paused queues and paused runs stay paused."""
+        await self._set_paused("workflow", name.name if isinstance(name, Workflow) else name, False, None, by)
+
+    async def _set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str | None) -> None:
+        for warning in (await set_paused(self._engine, kind, name, paused, reason, by)).warnings:
+            logging.getLogger("osprotocol").warning("%s", warning)
 
     # ------------------------------------------------------------ maintenance
 

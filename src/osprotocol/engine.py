@@ -20,6 +20,7 @@ from osprotocol._lifecycle.commands import Command, Steering
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError, NotSupportedError
+from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -452,6 +453,10 @@ class Engine(Protocol):
 
     async def workers(self) -> list[WorkerInfo]:
         """Processes that work or worked here, newest first."""
+
+    async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
+        """Pause or resume a whole queue or workflow."""
+        raise NotSupportedError(f"pausing a {kind}", self.name, "stop its workers instead")
 
     async def evict(self, worker_id: str) -> int:
         """Take all runs away from a worker that hangs; gives how many."""

@@ -18,6 +18,7 @@ from osprotocol._engine.backend import Backend
 from osprotocol._engine.bulk import BulkAction
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.messenger import Messenger
+from osprotocol._engine.pausing import set_paused
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
@@ -80,6 +81,7 @@ from osprotocol.errors import (
     RunNotFoundError,
     StoreError,
 )
+from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -652,6 +654,10 @@ class EmbeddedEngine:
         )
         self.store.follow(_OBSERVE_WORKERS_S)  # for the next call: only an observer sees that a heartbeat has stopped
         return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
+
+    async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
+        self._check_open()
+        return await set_paused(self.worker, kind, name, paused, reason, by)
 
     async def evict(self, worker_id: str) -> int:
         self._check_open()

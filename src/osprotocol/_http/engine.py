@@ -23,7 +23,7 @@ from osprotocol._http.parts import parts_of, stream_of
 from osprotocol._http.stream import Stream
 from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load
 from osprotocol._http.watches import Watches
-from osprotocol._ids import Ids
+from osprotocol._ids import Ids, check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._tasks import cancel_all, start_task
@@ -53,12 +53,13 @@ from osprotocol.errors import (
     WorkerNotFoundError,
     WrongLoopError,
 )
+from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
-from osprotocol.protocol.http import BackfillBody, Me, PruneBody
+from osprotocol.protocol.http import BackfillBody, Me, PruneBody, ReasonBody
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.protocol.schedule import ScheduleInfo
@@ -512,6 +513,12 @@ class HttpEngine:
     @_asking
     async def workers(self) -> list[WorkerInfo]:
         return await self._items(WorkerInfo, "/workers")
+
+    @_asking
+    async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
+        path = f"/{kind}s/{check_name(name, f'{kind} name')}/{'pause' if paused else 'resume'}"
+        body, token = bodies.body_of(ReasonBody(reason=reason)), await self._token_for(by)
+        return load(PauseInfo, await self.calls.post(path, body, token=token))
 
     @_asking
     async def evict(self, worker_id: str) -> int:

@@ -5,6 +5,7 @@ Each surface has its own layout and escaping, and takes the words from here.
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 from typing import Final, assert_never
 
@@ -195,3 +196,13 @@ def receipt(request: Request, me: str = "") -> str:
     by = [one.by for one in request.responses if one.approved is wanted and identity(one.by) != identity(me)]
     by = ["You", *by] if wanted in mine else by
     return f"{listed(by, most=8)} {request.status} this" if by else f"This was {request.status}"
+
+
+def describe_pause(kind: str, name: str) -> str:
+    """Return why a run of a paused queue or workflow does not continue."""
+    return f"{kind} {name!r} is paused; resume it with 'osp {kind} resume {name}'"
+
+
+def is_pause(stuck: str | None) -> bool:
+    """Return whether the reason why a run is stuck is one of `describe_pause`."""
+    return re.match(r"(queue|workflow) '[^']+' is paused;", stuck or "") is not None

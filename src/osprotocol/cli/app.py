@@ -36,7 +36,7 @@ _MODULES_BY_COMMAND = {
     "delete": ("control",), "backup": ("maintenance",), "move": ("maintenance",), "prune": ("maintenance",),
     "migrate": ("maintenance",), "doctor": ("maintenance",),
     "user": ("accounts",), "token": ("accounts",), "audit": ("accounts", "audit_export"), "receiver": ("receivers",),
-    "schedule": ("schedules",), "webhook": ("webhooks",),
+    "schedule": ("schedules",), "webhook": ("webhooks",), "queue": ("pauses",), "workflow": ("pauses",),
 }  # fmt: skip
 """In the order of the help. Importing a module registers its commands, and takes time."""
 

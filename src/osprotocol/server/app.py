@@ -29,6 +29,7 @@ from osprotocol.server.routes import (
     health,
     messages,
     operations,
+    pauses,
     people,
     reach,
     receivers,
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
 _MODULES = (
     workflows, operations, runs, requests, messages, conversation, schedules,
     receivers, webhooks, events, statistics, people, reach,
+    pauses,
     health,
 )  # fmt: skip
 API_ROUTERS = tuple(module.router for module in _MODULES)

@@ -40,6 +40,7 @@ _FILES = (
     "statuses",
     "pause",
     "paused_time",
+    "paused_queues",
     "cancel",
     "cleanup",
     "timeout",

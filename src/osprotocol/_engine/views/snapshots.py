@@ -8,6 +8,7 @@ from typing import Any
 from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import shown_event, waiting_below
+from osprotocol._engine.views.pauses import pause_of
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
@@ -15,6 +16,7 @@ from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.versions import Peer, jammed_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
+from osprotocol._text.status import describe_pause
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
 from osprotocol.errors import CorruptDatabaseError
@@ -166,6 +168,8 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
     if state.ready_at is None:
         cycle = deadlocks.blocking_cycle(reader, state)
         return deadlocks.describe_cycle(cycle) if cycle else None
+    if pause := pause_of(reader, state):
+        return describe_pause(*pause)
     if has_worker(reader, state):
         return None
     if state.format > FIRST_FORMAT and has_worker(reader, state.but(format=FIRST_FORMAT)):

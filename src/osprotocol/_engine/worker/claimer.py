@@ -23,6 +23,7 @@ from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Peer, definitions_elsewhere, is_selected
 from osprotocol._store.interface import CommitBatch, Store
+from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
@@ -65,6 +66,8 @@ class Claimer:
         selected: the workflows that it claims, with the child runs that they start; None for all of its queues.
         unusable: runs that are too damaged to be executed or stopped.
         on_evicted: called on the event loop when a claim finds that this worker was evicted.
+        pauses: the queues and workflows whose runs it leaves alone.
+        on_pauses_changed: called on the event loop when `pauses` was replaced.
         backlog: there may be ready runs that it has not seen.
     """
 
@@ -79,6 +82,8 @@ class Claimer:
         self.selected: frozenset[str] | None = None
         self.unusable: set[int] = set()
         self.on_evicted: Callable[[], None] = lambda: None
+        self.pauses = Pauses()
+        self.on_pauses_changed: Callable[[], None] = lambda: None
         self._workers_in_transaction: tuple[Transaction, list[tuple[Any, ...]]] | None = None
         self.backlog = False
         self._is_searching = False
@@ -106,6 +111,11 @@ class Claimer:
         """Note that about `runs` runs may be ready, and claim them as soon as slots are free."""
         self._share.grant(runs, is_drained=self._is_drained)
         self._search_again()
+
+    def reread_pauses(self) -> None:
+        """Read the pauses in the next commit."""
+        if self._host.accepts:
+            self._writer.put_quietly(lambda _: setattr(self._store, "has_external_commits", True))
 
     def _search_again(self) -> None:
         self.backlog = True
@@ -193,7 +203,10 @@ class Claimer:
         has_slot = self._free_slots_in(transaction) > 0
         if has_slot and (self.capacity.crowded or known._pool in self.capacity.scarce):
             has_slot = self._fits(transaction, known.name, start.expires_at)
-        return c.Claim(host.key, known.code) if has_slot and self._is_registered(transaction) else None
+        if not has_slot or not self._is_registered(transaction):
+            return None
+        is_paused = self.pauses and self.pauses.holding(known.name, start.queue or known.queue)
+        return None if is_paused else c.Claim(host.key, known.code)
 
     def claim_newly_ready(self, transaction: Transaction) -> None:
         """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
@@ -215,6 +228,8 @@ class Claimer:
             if run.workflow not in known or run.format > NEWEST_FORMAT or host.left.get(run.key) == run.event:
                 continue
             if host.queues is not None and (run.queue or known[run.workflow].queue) not in host.queues:
+                continue
+            if self.pauses and self.pauses.holding(run.workflow, run.queue or known[run.workflow].queue):
                 continue
             if run.expires_at and run.is_expired(transaction.now):
                 continue  # its timer cancels it: this transaction could no longer pass on its slot under a limit
@@ -240,10 +255,14 @@ class Claimer:
             self.claim(transaction, key)
 
     def _is_registered(self, transaction: Transaction) -> bool:
-        """Return whether this worker has not been evicted. Queried again whenever another process has committed."""
+        """Return whether this worker has not been evicted. Read, with the pauses, after other processes' commits."""
         host = self._host
         if self._store.has_external_commits:
-            if transaction.rows("worker_status", host.key) != [("alive",)]:
+            [(status, pauses)] = transaction.rows("worker_status_and_pauses", host.key)
+            if pauses != self.pauses.text:
+                self.pauses = Pauses(pauses)
+                host.loop.call_soon_threadsafe(self.on_pauses_changed)
+            if status != "alive":
                 host.accepts = False
                 host.loop.call_soon_threadsafe(self.on_evicted)
                 return False
@@ -351,6 +370,12 @@ class Claimer:
         host, selected, known = self._host, self.selected, [*known_workflows()]
         if self._without_room:
             names, known = ([name for name in some if name not in self._without_room] for some in (names, known))
+        if pauses := self.pauses:
+            if chosen is None:  # the worker of a test has all queues
+                chosen = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
+            held = {name for name, one in [*known_workflows().items()] if pauses.holding(name, one.queue)}
+            names = [name for name in names if name not in held]
+            known, chosen = pauses.others("workflow", known), pauses.others("queue", chosen)
         among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most, encode(chosen)
         if selected is None:
             rows = transaction.rows("ready_runs", encode(names), *among, encode(known))

@@ -70,15 +70,17 @@ class Membership:
         self._limits = DeployedLimits(writer)
         self._schedules = DeclaredSchedules(worker)
         self._jams = Jams(worker)
+        self._obeyed: str | None = None
         self._stopped = False
         worker.claimer.on_evicted = self._evicted
+        worker.claimer.on_pauses_changed = self._obey_pauses
 
     async def join(self) -> None:
         """Register this process, and release the runs of dead workers."""
         worker_id = self.worker_id = self._ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions(self._worker)
-        names, accepts = columns_for(self._definitions, self._worker.claimer.selected)
+        names, accepts = columns_for(self._definitions, self._worker.claimer.selected, pauses=self._obeyed)
         now = self._seen_at = self._clock.now()
         abandoned = self._abandoned = len(self._worker.threads.abandoned)
 
@@ -124,6 +126,8 @@ class Membership:
 
     def on_notification(self) -> None:
         """Check the other workers now if the latest notification was about workers."""
+        if self._store.is_local and self._store.has_external_commits:
+            self._notice_pauses()
         if self._store.liveness.revision != self._revision and self._worker.accepts and not self._stopped:
             self._check()
 
@@ -168,7 +172,19 @@ class Membership:
 
     def _describe(self) -> None:
         selected = self._worker.claimer.selected
-        self._write("describe_worker", *columns_for(self._definitions, selected, self._jams.text_by_run))
+        self._write("describe_worker", *columns_for(self._definitions, selected, self._jams.text_by_run, self._obeyed))
+
+    def _obey_pauses(self) -> None:
+        if not self._stopped:
+            self._obeyed = self._worker.claimer.pauses.version
+            self._worker.obey_pauses()
+            self._describe()
+
+    def _notice_pauses(self) -> None:
+        """Let a worker that commits nothing see a pause or its end. On a server, these change the `revision`."""
+        with self._worker.errors.guard("cannot read which queues and workflows are paused"):
+            if not self._store.is_local or scalar(self._store.here.rows("pauses")) != self._worker.claimer.pauses.text:
+                self._worker.claimer.reread_pauses()
 
     def _write(self, query: str, *values: int | str) -> None:
         key = self._worker.key
@@ -177,6 +193,7 @@ class Membership:
     async def _reap_dead(self) -> None:
         revision = self._store.liveness.revision
         if revision is None or revision != self._revision:
+            self._notice_pauses()
             self._update_peers(await reap_dead(self._store, self._writer, self._worker.key))
             self._revision = revision
         if self._worker.key is not None and not self._stopped:

@@ -14,6 +14,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._runtime.core.mismatch import INPUT
 from osprotocol._runtime.versions import JAMMED, Definition, is_selected
+from osprotocol._store.pauses import CONFIRMED
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.workflow import Workflow, known_workflows
@@ -36,13 +37,17 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
 
 
 def columns_for(
-    definitions: dict[str, Definition], selected: Collection[str] | None, jammed: dict[str, str] | None = None
+    definitions: dict[str, Definition],
+    selected: Collection[str] | None,
+    jammed: dict[str, str] | None = None,
+    pauses: str | None = None,
 ) -> tuple[str, str]:
     """Return the columns ``workflows`` and ``accepts`` of a worker that executes the `selected` workflows, or all."""
     served = {name: one.code for name, one in definitions.items() if one.is_served}
     codes = {name: code for name, code in served.items() if selected is None or name in selected}
     accepts = {name: list(one) for name, one in definitions.items()}
-    return encode(codes), encode({**accepts, JAMMED: jammed} if jammed else accepts)
+    notes = {key: note for key, note in ((JAMMED, jammed), (CONFIRMED, pauses)) if note}
+    return encode(codes), encode({**accepts, **notes})
 
 
 def reconsider(worker: Worker) -> None:

@@ -182,6 +182,8 @@ class Worker:
         else:
             attempt.reclaim(state)
         attempt.stopping = not self.accepts
+        if self.claimer.pauses or attempt.is_paused:
+            self._check_pause(attempt)
         self.attempts[state.key] = attempt
         if not is_read:
             attempt.unread = []
@@ -401,6 +403,19 @@ class Worker:
                 self.claimer.backlog = True
         if self.claimer.backlog:
             self.claimer.claim_more()
+
+    def obey_pauses(self) -> None:
+        """Hold the runs of paused queues and workflows, and continue those that were resumed."""
+        for attempt in list(self.attempts.values()):
+            was_paused = attempt.is_paused
+            if self._check_pause(attempt) != was_paused:
+                attempt.pump()
+        self.claimer.on_joined()
+
+    def _check_pause(self, attempt: Attempt) -> bool:
+        queue = attempt.state.queue or attempt.workflow.queue
+        attempt.is_paused = self.claimer.pauses.holding(attempt.state.workflow, queue) is not None
+        return attempt.is_paused
 
     def park_runs(self) -> None:
         """Start no more steps, and park each run as soon as its running steps have ended."""

@@ -87,13 +87,14 @@ class Attempt:
         moved: the branches that were suspended since it was last parked, each with its coroutine.
         last: the newest event that it has received.
         has_new_outcome: it has recorded an outcome itself.
+        is_paused: its queue or workflow is paused. Nothing starts, but a run may end with its running steps.
         is_parked: its run is released, and it stays in memory as a suspended warm copy.
         unread: while its worker loads the journal, the events that came after the claim.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
     last: Event | None = None
-    is_parked = has_new_outcome = False
+    is_parked = is_paused = has_new_outcome = False
     unread: list[Event] | None = None
     pacer: Pacer | None = None
     draws: Draws | None = None
@@ -363,6 +364,7 @@ class Attempt:
         return (
             self.stopping
             or self._is_run_held
+            or self.is_paused
             or self.spreading_cancels > 0
             or (self.state.cancel != "none" and self._must_cancel())
             or (branch.group is not None and branch.may_be_stopped)
@@ -423,7 +425,7 @@ class Attempt:
     @property
     def is_held(self) -> bool:
         """Whether a pause, a gate or the worker's shutdown holds the run: nothing starts and nothing is delivered."""
-        return self.stopping or self._is_run_held
+        return self.stopping or self._is_run_held or self.is_paused
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
         """Count a branch as suspended while it executes a step, so that the other branches can continue."""
@@ -445,7 +447,8 @@ class Attempt:
     def _is_alone(self) -> bool:
         """Whether the branch that runs now may see an outcome at once."""
         is_cancelled = self.spreading_cancels or (self.state.cancel != "none" and self._must_cancel())
-        return self.runnable == 1 and not (self._deliveries or self.stopping or self._is_run_held or is_cancelled)
+        is_held = self.stopping or self._is_run_held or (self.is_paused and self._gated_waits)
+        return self.runnable == 1 and not (self._deliveries or is_held or is_cancelled)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
         """Record the outcome of an operation, and return when it is the next to be delivered."""
@@ -553,11 +556,10 @@ class Attempt:
         waits_for_people = (
             self.awaited_requests or state.open_requests or state.pause_at is not None or state.children_waiting
         )
-        linger_s = self.worker.linger_s
-        if self.stopping:
+        if self.stopping or self.is_paused:
             self.park_now()
             return
-        if linger_s <= 0:
+        if (linger_s := self.worker.linger_s) <= 0:
             # Cleanup that sleeps, or whose request is about to be rejected, would be claimed again at once, for ever.
             if state.cancel != "cancelling" or (self._wake_at is None and not self.pending_lookups):
                 self.park()

@@ -155,6 +155,15 @@ FROM workers w ORDER BY w.key DESC LIMIT ?;
 -- name: worker_status
 SELECT status FROM workers WHERE key = ?;
 
+-- name: worker_status_and_pauses
+SELECT (SELECT status FROM workers WHERE key = ?), (SELECT value FROM settings WHERE name = 'pauses');
+
+-- name: pauses
+SELECT value FROM settings WHERE name = 'pauses';
+
+-- name: put_pauses
+INSERT INTO settings (name, value) VALUES ('pauses', ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value;
+
 -- name: worker_name
 SELECT name FROM workers WHERE key = ?;
 

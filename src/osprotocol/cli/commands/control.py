@@ -40,7 +40,10 @@ Find = Callable[[Client, RunFilter], AsyncIterator[RunSnapshot]]
 async def pause(
     session: Session, runs: RunIds = None, reason: Reason = None, by: By = None, *, chosen: RunFilter
 ) -> ExitCode:
-    """Pause runs. Running steps finish, and nothing new starts."""
+    """Pause runs. Running steps finish, and nothing new starts.
+
+    To hold runs that start later too, use 'osp workflow pause' or 'osp queue pause'.
+    """
 
     async def act(execution: Execution[Any]) -> str:
         await execution.pause(reason, by=by)

@@ -35,8 +35,10 @@ from osprotocol.errors import (
     NotPermittedError,
     RequestNotFoundError,
     RunNotFoundError,
+    UnknownWorkflowError,
     ValueNotFoundError,
 )
+from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -296,6 +298,14 @@ class ScopedEngine:
     def steer(self, run_ids: Sequence[str], command: Steering) -> AsyncIterator[BulkResult]:
         """Do a command to many runs. A hidden one is not found."""
         return self._engine.steer(run_ids, command, self._find_visible)
+
+    async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
+        """Pause or resume a visible workflow, or a queue if all workflows are visible."""
+        if kind == "queue":
+            self._who.check_unlimited("pause or resume a queue")
+        elif not self._who.sees(name):
+            raise UnknownWorkflowError(name, tuple(info.name for info in self.workflows()))
+        return redact_model(await self._engine.set_paused(kind, name, paused, reason, by), fully=self._fully)
 
     async def snapshots(self, run_ids: Sequence[str]) -> dict[str, RunSnapshot]:
         """Return those of some runs that are visible, as a list shows them."""

@@ -11,6 +11,7 @@ from osprotocol.server.console.pages import (
     find,
     inbox,
     many,
+    pauses,
     reach,
     reassign,
     request,
@@ -34,6 +35,7 @@ def routes() -> list[BaseRoute]:
     """Every page, and the files that they load."""
     pages = (
         today, inbox, request, run, runs, many, workflows, schedules, find, audit, settings, reach, devices, webhooks,
+        pauses,
         reassign, slack, sign_in, sso, static_files,
     )  # fmt: skip
     return [route for page in pages for route in page.router.routes]

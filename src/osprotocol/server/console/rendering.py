@@ -47,6 +47,7 @@ NAVIGATION = (
 _SECTIONS = {"": "/today", "requests": "/inbox", "schedules": "/workflows"}
 NOTICES = {
     "paused": "Paused. Running steps finish, and nothing new starts.",
+    "paused-unconfirmed": "Paused, but its workers are missing, too old or slow to confirm. Check them on Today.",
     "resumed": "Resumed.",
     "cancelled": "Cancelled.",
     "cancelling": "Cancelling. Its cleanup is running.",

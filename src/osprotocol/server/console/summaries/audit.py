@@ -30,6 +30,10 @@ class Sentence:
 
 _VERB_AND_TARGET_BY_ACTION = {
     "message.send": ("sent message", "name"),
+    "queue.pause": ("paused queue", "queue"),
+    "queue.resume": ("resumed queue", "queue"),
+    "workflow.pause": ("paused workflow", "workflow"),
+    "workflow.resume": ("resumed workflow", "workflow"),
     "schedule.set": ("set schedule", "schedule"),
     "schedule.pause": ("paused schedule", "schedule"),
     "schedule.resume": ("resumed schedule", "schedule"),

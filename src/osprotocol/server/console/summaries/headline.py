@@ -11,6 +11,7 @@ from osprotocol._text.status import (
     NEEDS_DEVELOPER,
     awaited,
     failed_try,
+    is_pause,
     missing_answers,
     next_try,
     own_pause,
@@ -59,7 +60,9 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
     if pause is not None:
         return _paused(pause, timeline, more, now)
     if run.stuck:
-        return Headline("This run is stuck", (run.stuck, *more))
+        return Headline(
+            "Waiting for a pause to end" if is_pause(run.stuck) else "This run is stuck", (run.stuck, *more)
+        )
     if run.retrying is not None:
         failed, upcoming = failed_try(run.retrying), next_try(run.retrying.next_at - now)
         return Headline(f"Retrying, {upcoming}", (failed[0].upper() + failed[1:], *more))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._text.format import count
-from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_line, error_text, with_reason
+from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_line, error_text, is_pause, with_reason
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
@@ -42,7 +42,7 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
     if run.status.is_final or run.cancelling:
         return RowDetail(run.cancel_reason or "")
     if run.stuck:
-        return RowDetail(run.stuck.partition(";")[0], is_bad=True)
+        return RowDetail(run.stuck.partition(";")[0], is_bad=not is_pause(run.stuck))
     if run.status is RunStatus.PENDING and run.start_at is not None:
         return RowDetail("starts", since=run.start_at)
     if run.retrying is not None:

@@ -1,0 +1,42 @@
+"""Commands that pause and resume a whole queue or workflow."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from osprotocol._client.engine_access import engine_of
+from osprotocol._client.pauses import set_paused
+from osprotocol.cli.commands.requests import By, Reason
+from osprotocol.cli.output import clean, say
+from osprotocol.cli.registry import command, group
+from osprotocol.cli.session import Session
+from osprotocol.protocol._pauses import PauseKind
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="As in 'osp queues'.")]
+
+
+def _register(kind: PauseKind) -> None:
+    commands = group(kind, f"Pause or resume a whole {kind}.")
+
+    async def change(session: Session, name: str, paused: bool, reason: str | None, by: str | None) -> None:
+        async with session.connect() as client:
+            info = await set_paused(engine_of(client), kind, name, paused, reason, by)
+        session.write(info, f"{kind} {name} {'paused' if paused else 'resumed'}")
+        for warning in () if session.json else info.warnings:
+            say(f"warning: {clean(warning)}")
+
+    @command("pause", commands)
+    async def pause(session: Session, name: Name, reason: Reason = None, by: By = None) -> None:
+        """Stop executing its runs. Running steps finish, and new runs wait."""
+        await change(session, name, True, reason, by)
+
+    @command("resume", commands)
+    async def resume(session: Session, name: Name, by: By = None) -> None:
+        """Execute its runs again."""
+        await change(session, name, False, None, by)
+
+
+_register("queue")
+_register("workflow")

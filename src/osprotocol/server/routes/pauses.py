@@ -1,0 +1,58 @@
+"""Pausing and resuming whole queues and workflows."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from starlette.responses import Response
+
+from osprotocol._engine.views.pauses import read_pause
+from osprotocol.errors import UnknownWorkflowError
+from osprotocol.protocol._pauses import PauseInfo, PauseKind
+from osprotocol.protocol.http import ReasonBody
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.auth.redaction import redact_model
+from osprotocol.server.http.openapi import WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply
+from osprotocol.server.routes import api_router
+from osprotocol.server.state import Here, ScopedState
+
+router = api_router("operations")
+
+Operator = Annotated[Principal, allow(Permission.STEER)]
+Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+
+
+async def _change(here: ScopedState, call: Call[ReasonBody], kind: PauseKind, name: str, paused: bool) -> Response:
+    async def act() -> Response:
+        return reply(await here.engine.set_paused(kind, name, paused, call.body.reason, here.who.name))
+
+    async def again(_: str | None) -> Response:
+        info = await here.unscoped.engine.readers.read(lambda reader: read_pause(reader, kind, name))
+        return reply(redact_model(info, fully=False))
+
+    return await execute_once(here, call, act, again)
+
+
+@router.post("/queues/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS))
+async def pause_queue(name: str, here: Here, who: Operator, call: Reason) -> Response:
+    """Stop executing the runs of a queue. Running steps finish, and new runs wait."""
+    return await _change(here, call, "queue", name, True)
+
+
+@router.post("/queues/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS))
+async def resume_queue(name: str, here: Here, who: Operator, call: Reason) -> Response:
+    """End the pause of a queue."""
+    return await _change(here, call, "queue", name, False)
+
+
+@router.post("/workflows/{name}/pause", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
+async def pause_workflow(name: str, here: Here, who: Operator, call: Reason) -> Response:
+    """Stop executing the runs of a workflow. Running steps finish, and new runs wait."""
+    return await _change(here, call, "workflow", name, True)
+
+
+@router.post("/workflows/{name}/resume", responses=responses_of(PauseInfo, *WRITE_ERRORS, UnknownWorkflowError))
+async def resume_workflow(name: str, here: Here, who: Operator, call: Reason) -> Response:
+    """End the pause of a workflow."""
+    return await _change(here, call, "workflow", name, False)

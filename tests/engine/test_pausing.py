@@ -1,0 +1,77 @@
+"""Pauses of queues and workflows: the queue of a start, warm runs, warnings and the audit log."""
+
+import asyncio
+
+import pytest
+
+from osprotocol import Context, connect, task, testing, workflow
+from osprotocol.errors import InvalidNameError
+from tests.patience import PATIENCE_S
+from tests.services.opening import services_of
+
+
+@task(name="pausing_mail", queue="mail")
+async def mail() -> str:
+    return "sent"
+
+
+async def double(number: int) -> int:
+    return 2 * number
+
+
+@workflow(name="pausing_long")
+async def long(ctx: Context) -> int:
+    for number in range(150):
+        await ctx.step(double, number)
+    await ctx.wait_for_approval("go?")
+    return await ctx.step(double, 21)
+
+
+@pytest.mark.parametrize("is_test_worker", [False, True])
+@pytest.mark.parametrize(("paused", "held", "free"), [("mail", None, "urgent"), ("urgent", "urgent", None)])
+async def test_the_queue_of_a_start_decides(tmp_path, is_test_worker, paused, held, free):
+    opened = testing.connect() if is_test_worker else connect(tmp_path / "runs.db", queues="mail,urgent")
+    async with asyncio.timeout(PATIENCE_S), opened as client:
+        await client.pause_queue(paused)
+        await client.pause_workflow(mail)
+        waiting, other = [await (mail.with_options(queue=one) if one else mail).start() for one in (held, free)]
+        await client.resume_workflow(mail)
+        await other.result
+        assert (await waiting.refresh()).snapshot.stuck.startswith(f"queue {paused!r} is paused")
+        await client.resume_queue(paused)
+        assert await waiting.result == "sent"
+
+
+async def test_a_long_run_is_held_too():
+    async with testing.connect() as client:
+        run = await long.start()
+        await client.clock.advance(60)
+        await client.pause_workflow(long)
+        await run.approve(by="ann")
+        await client.clock.advance(60)
+        assert "is paused" in (await run.refresh()).snapshot.stuck
+        await client.resume_workflow(long)
+        assert await run.result == 42
+
+
+async def test_only_changes_are_audited():
+    async with testing.connect() as client:
+        for person in ("ann", "bob"):
+            await client.pause_queue("mail", reason="outage", by=person)
+        for person in ("cy", "bob"):
+            await client.resume_queue("mail", by=person)
+        entries = await services_of(client).audit_log.entries()
+    assert [(one.by, one.action, one.detail) for one in entries] == [
+        ("cy", "queue.resume", {"queue": "mail"}),
+        ("ann", "queue.pause", {"queue": "mail", "reason": "outage"}),
+    ]
+
+
+async def test_a_misspelled_name_gets_a_warning(caplog):
+    async with testing.connect() as client:
+        await client.pause_workflow("pausing_mial")
+        await client.resume_queue("mial")
+        with pytest.raises(InvalidNameError):
+            await client.pause_queue("mail,urgent")
+    assert "no running worker has workflow 'pausing_mial'" in caplog.text
+    assert "queue 'mial' was not paused" in caplog.text
