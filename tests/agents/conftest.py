@@ -16,6 +16,7 @@ _FRAMEWORKS = {
     "test_openai*.py": "agents",
     "test_pydantic_ai*.py": "pydantic_ai",
     "test_research*.py": "pydantic_ai",
+    "test_stopping.py": "deepagents",
     "test_suite.py": "deepagents",
     "test_surface.py": "deepagents",
 }

@@ -25,6 +25,7 @@ from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
 from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import STOPPED_TURN
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol._values.json import decode, encode
@@ -37,6 +38,8 @@ from osprotocol.workflow import OwnCode, running, step
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 _DIGEST = 8
+INTERRUPTED = "interrupted, outcome unknown"
+"""The result of a tool call that had not ended when its turn was stopped."""
 
 
 class Topic(NamedTuple):
@@ -236,6 +239,17 @@ def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:
     return hosted is None or hosted.numbering.takes_patch(name, is_recorded=is_recorded)
 
 
+def keeps_stopped_turn(name: str, call: object) -> bool:
+    """Whether code that got a `CancelledError` makes this step. Releases up to 0.2.0 went on without it."""
+    hosted = _hosted()
+    if hosted is None or hosted.attempt.unwinding:
+        return False
+    if is_replaying() and not (is_recorded(name, call) or takes_new_path([name, call])):
+        return False
+    hosted.attempt.out.require_format(STABLE_REPLAY)
+    return True
+
+
 def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str, ...]) -> str:
     """The name for a step to which releases up to 0.2.0 added a suffix: that of its next record, or else `name`.
 
@@ -292,7 +306,7 @@ def _unused(call: object) -> None:
 
 def step_name(name: str) -> str:
     """A name that a step can have. What is too long or has other characters ends in a digest of the whole."""
-    plain = _NOT_IN_A_NAME.sub("_", name)
+    plain = name if name.startswith(STOPPED_TURN) else _NOT_IN_A_NAME.sub("_", name)
     if plain == name and len(name) <= _limits.NAME_CHARACTERS:
         return name
     digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST]

@@ -37,6 +37,7 @@ from osprotocol.agents._langchain.graphs import install
 from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
+from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._verdicts import History, Verdict, may_have_verdicts
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError
@@ -132,7 +133,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
             result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content)
             if isinstance(result, ToolMessage) and isinstance(result.content, str):
                 notice = old_notice  # releases up to 0.2.0 told the model in this case alone
-        return _with_notice(result, call["id"], notice) if notice else result
+        return note_result(request.runtime.config, _with_notice(result, call["id"], notice) if notice else result)
 
     def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> History:
         name, id = request.tool_call["name"], request.tool_call["id"]

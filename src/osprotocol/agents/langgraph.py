@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Sequence
 from datetime import timedelta
 from typing import Any
@@ -23,6 +24,7 @@ from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
 from osprotocol.agents._langgraph.nodes import Rewriter
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun
+from osprotocol.agents._langgraph.stopping import save_stopped
 from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
@@ -87,8 +89,12 @@ async def run_graph(
             own = durable.copy({"checkpointer": Scratch(lambda value: Copier().copy(value))})
             return await finish(own, given, {**options, "durability": "sync"})
         thread = Thread(graph.checkpointer, deltas_of(graph))
+        own = durable.copy({"checkpointer": thread})
         try:
-            output = await finish(durable.copy({"checkpointer": thread}), thread.resuming(given), options)
+            output = await finish(own, thread.resuming(given), options)
+        except asyncio.CancelledError:
+            await save_stopped(own)
+            raise
         except Exception:
             await thread.save(has_failed=True)
             raise

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
@@ -17,7 +18,7 @@ from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai import models, runner, tools
 from osprotocol.agents._openai.scope import Options, Scope, scope
-from osprotocol.agents._openai.sessions import problem_of
+from osprotocol.agents._openai.sessions import problem_of, save_stopped
 from osprotocol.agents.policy import Policy
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
@@ -92,9 +93,16 @@ async def run_agent(
             state = result.to_state()
             await current.settle(state)
 
+    async def run_until_stopped() -> RunResult:
+        try:
+            return await run()
+        except asyncio.CancelledError:
+            await save_stopped(current, options.get("session"))
+            raise
+
     try:
         with about(content):
-            return await ctx.host(run())
+            return await ctx.host(run_until_stopped())
     finally:
         if owns_provider:
             await config.model_provider.aclose()

@@ -48,7 +48,7 @@ from osprotocol.agents._hosted import (
 from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
 from osprotocol.agents._pydantic_ai.model import AskedInStep
 from osprotocol.agents._pydantic_ai.outputs import kind_in
-from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
+from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, mark_unknown_outcomes, run_of
 from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, leave_function_step
 from osprotocol.agents._pydantic_ai.values import WithTypes
 from osprotocol.agents.policy import Policy
@@ -124,6 +124,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
         if isinstance(node, ModelRequestNode):
             add_notices(run_of(ctx), [node.request])
+            mark_unknown_outcomes([*ctx.messages, node.request])
         return await super().before_node_run(ctx, node=node)
 
     async def after_model_request(

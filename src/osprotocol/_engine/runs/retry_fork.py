@@ -12,7 +12,7 @@ from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Replay, read_journal
+from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, STOPPED_TURN, Replay, read_journal
 from osprotocol._store import messages
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Transaction
@@ -200,7 +200,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
     if not state.is_final:
         raise InvalidTransitionError(state.id, "retry", state.status.value)
     delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
-    if any(event.type in _DONE for event in events[delivered:]):
+    if any(event.type in _DONE and not (event.name or "").startswith(STOPPED_TURN) for event in events[delivered:]):
         advice = "its cleanup steps have run; use fork(after_step=...) with an earlier step"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     # What ended after the cancel had started before it: a run with cleanup steps was rejected above.

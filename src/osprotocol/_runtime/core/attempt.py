@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextvars import Context
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._clock import loop_s
 from osprotocol._lifecycle import commands as c
@@ -60,13 +60,6 @@ _SIGNALS = 64
 
 Nested cleanup blocks each receive the signal once without swallowing it, so the limit is generous.
 """
-
-
-class Draining(Protocol):
-    """An operation that continues by itself, and is awaited even after its branch was stopped."""
-
-    def withdraw(self) -> None:
-        """End the operation, whose outcome is no longer needed."""
 
 
 class Attempt:
@@ -131,7 +124,7 @@ class Attempt:
         self.executing = True
         self.root: Branch | None = None
         self.awaited_requests = 0
-        self.draining: dict[str, Draining] = {}
+        self.draining: dict[str, stragglers.Draining] = {}
         self.stragglers: dict[stragglers.Straggler, None] = {}
         self.threads: dict[asyncio.Future[Any], StepRef] = {}
         self.answers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
@@ -522,6 +515,8 @@ class Attempt:
         return self.state.cancel == "cancelling" and not self.cancel_delivered
 
     def _deliver_cancel(self, *, live: bool) -> None:
+        if live and any(one.hosted.catches_up() for one in self.branches.values() if one.hosted):
+            return
         self.cancel_delivered = True
         self.unawaited.clear()  # the cancel may keep the code from ever awaiting them
         if live:

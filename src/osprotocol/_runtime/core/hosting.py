@@ -74,7 +74,7 @@ class Hosted:
         self.is_over = False
         self._activity_count, self._active_at, self._is_active = 0, 0.0, False
         self._timer: asyncio.Handle | None = None
-        self._awaits_replay = False
+        self._awaits_replay = self._has_new_outcome = False
         self._chapter_end: ChapterEnded | None = None
         self._stop: tuple[bool, ChapterEnded | None] | None = None  # by a race? by the end of a chapter?
         self._rejections = 0
@@ -159,6 +159,13 @@ class Hosted:
             cancel()  # its steps may be running
         else:
             self.hold(cancel)
+
+    def catches_up(self) -> bool:
+        """Return whether an outcome may still be on its way through the code's tasks, and `hold` if so."""
+        is_behind, self._has_new_outcome = self._has_new_outcome, False
+        if is_behind:
+            self.hold()
+        return is_behind
 
     def hold(self, then: Callable[[], None] = lambda: None) -> None:
         """Let nothing start, and deliver nothing, while a cancel spreads from task to task."""
@@ -284,6 +291,7 @@ class Hosted:
                 self._note_activity()
             if not outcome.done():
                 outcome.set_result(value)
+                self._has_new_outcome = True
         except (BranchStopped, Unwind, asyncio.CancelledError):
             outcome.cancel()
         except (Exception, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything

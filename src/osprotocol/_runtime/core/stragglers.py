@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from osprotocol._clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
@@ -110,6 +110,13 @@ def _record_wait(attempt: Attempt) -> None:
     step = next((one.what for one in attempt.stragglers if one.keeps_slot), None)
     until = max((one.until or 0 for one in attempt.stragglers), default=0)
     attempt.out.send(c.AwaitStopped(attempt.epoch, step, until))
+
+
+class Draining(Protocol):
+    """An operation that continues by itself, and is awaited even after its branch was stopped."""
+
+    def withdraw(self) -> None:
+        """End the operation, whose outcome is no longer needed."""
 
 
 def predecessor_of(attempt: Attempt, branch: Branch) -> Straggler | None:

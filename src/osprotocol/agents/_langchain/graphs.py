@@ -7,6 +7,7 @@ it is: the call runs on a copy.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing
 from functools import cache, wraps
@@ -27,6 +28,7 @@ from osprotocol.agents._langchain.model import content_of
 from osprotocol.agents._langgraph.answers import matching_nodes
 from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
+from osprotocol.agents._langgraph.stopping import save_stopped
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.threads import OwnSaver, Thread
 from osprotocol.errors import WorkflowDefinitionError
@@ -160,6 +162,9 @@ def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
         while True:
             try:
                 result = await invoke(call.graph, given, **call.options(options))
+            except asyncio.CancelledError:
+                await save_stopped(call.graph)
+                raise
             except Exception:
                 await call.save(has_failed=True)
                 raise
@@ -189,6 +194,9 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
             except GeneratorExit:  # this may be long after the code went on, so it can be no step
                 if thread is not None:
                     await thread.write_unfinished()
+                raise
+            except asyncio.CancelledError:
+                await save_stopped(call.graph)
                 raise
             except Exception:
                 await call.save(has_failed=True)

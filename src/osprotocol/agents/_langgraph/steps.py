@@ -27,6 +27,7 @@ from osprotocol.agents._langgraph.keys import Calls, Visit, with_all_tools
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
 from osprotocol.agents._langgraph.state import parts_of_state, with_message_ids, with_state, without_state
+from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
@@ -161,7 +162,7 @@ class NodeStep:
             raise ParentCommand(replace(command, graph=self._options["checkpoint_ns"]) if is_for_us else command)
         if _INTERRUPTS in found:
             self._stop(found[_INTERRUPTS])
-        return with_state(found[_UPDATE], self._state)
+        return note_result(self._config, with_state(found[_UPDATE], self._state))
 
     def _stop(self, interrupts: list[dict[str, Any]]) -> None:
         nested = [

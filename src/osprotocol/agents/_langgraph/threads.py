@@ -93,6 +93,7 @@ class Thread(BaseCheckpointSaver[Any]):
     Attributes:
         id: the same on each pass, once the thread has been read.
         interrupts: where the call has stopped, by the path of the task.
+        results: by the id of a task, what its steps returned. LangGraph writes that only after the edges.
     """
 
     def __init__(self, saver: BaseCheckpointSaver[Any], deltas: Collection[str] = (), content: Any = None) -> None:
@@ -100,6 +101,7 @@ class Thread(BaseCheckpointSaver[Any]):
         self.saver = saver
         self.id: str | None = None
         self.interrupts: dict[str, list[Interrupt]] = {}
+        self.results: dict[str, list[Any]] = {}
         self._token, self._deltas, self._content = token_of(saver), deltas, content
         self._pass = _pass_by_context.setdefault(current_context(), _Pass())
         self.questions = self._pass.questions
@@ -202,10 +204,11 @@ class Thread(BaseCheckpointSaver[Any]):
     def _place(self) -> str:
         return f"{self._token} {self._configurable.get('thread_id')}"
 
-    async def save(self, *, has_failed: bool = False) -> str | None:
+    async def save(self, *, has_failed: bool = False, prefix: str = "") -> str | None:
         """Write the checkpoints of the call, unless an earlier pass did. Returns the id of the last one.
 
-        What a call that `has_failed` writes does not stand for what its retry has to write.
+        What a call that `has_failed` writes does not stand for what its retry has to write. `prefix` begins the names
+        of the steps.
         """
         if not self._log.entries:
             return None
@@ -219,17 +222,23 @@ class Thread(BaseCheckpointSaver[Any]):
             await self._write(log)
             return self._place
 
-        found = await as_step("thread.checkpoints", call, record)
+        found = await as_step(f"{prefix}thread.checkpoints", call, record)
         log = CheckpointLog(self.serde, found["log"]["entries"], known | found["log"]["values"])
         for interrupt, id in zip(interrupts, found["interrupts"], strict=False):
             self._pass.first_ids[interrupt.id], interrupt.id = id, id
         last = log.last_id(self._namespace)
-        if await as_step("thread.write", call, write, raises=(Exception,)) != self._place and last is not None:
+        if await as_step(f"{prefix}thread.write", call, write, raises=(Exception,)) != self._place and last is not None:
             head = await self._head()
             if head is None or head < last or (head == last and self._place in self._pass.restored):
                 self._pass.restored.add(self._place)
                 await self._write(log)
         return last
+
+    @property
+    def latest(self) -> Any:
+        """The config of the call's newest checkpoint; None if it has written nothing."""
+        place = {"thread_id": self._configurable.get("thread_id"), "checkpoint_ns": self._namespace}
+        return {"configurable": place} if self._log.entries else None
 
     def resuming(self, given: Any) -> Any:
         """The input of the call. If it answers interrupts by their ids, it has those that the thread knows."""

@@ -85,7 +85,10 @@ class _ModelInSteps(Proxy):
     async def _step(self, ask: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
         self._scope.options.raise_rejection()
         name, settings = self._scope.step_name("model", None), self._scope.options.model
-        return await as_step(name, None, ask, codec=codec, settings=settings, raises=(Exception,))
+        found = await as_step(name, None, ask, codec=codec, settings=settings, raises=(Exception,))
+        response = _response_of(found) if isinstance(found, list) else found
+        self._scope.response, self._scope.outputs = response.output, {}
+        return found
 
     async def _events(self, args: Any, kwargs: Any) -> list[Any]:
         events = []

@@ -96,6 +96,8 @@ class Scope:
         result: the latest.
         interrupted: the agents as tools that wait for approvals, by their tools and the ids of their calls.
         notices: by the id of an edited call, what the model has yet to be told about it.
+        response: the items of the model's latest response.
+        outputs: by id, those of its function calls that have ended.
     """
 
     options: Options
@@ -104,6 +106,8 @@ class Scope:
     result: RunResult | RunResultStreaming | None = None
     interrupted: dict[tuple[str, str], Scope] = field(default_factory=dict)
     notices: dict[str, str] = field(default_factory=dict)
+    response: list[Any] = field(default_factory=list)
+    outputs: dict[str, Any] = field(default_factory=dict)
     proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
     _grants: dict[tuple[str, str], Outcome] = field(default_factory=dict)
 

@@ -8,12 +8,14 @@ from contextlib import suppress
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from agents import OpenAIConversationsSession, Session, SQLiteSession
+from agents import ItemHelpers, OpenAIConversationsSession, Session, SQLiteSession
 from agents.memory import is_openai_responses_compaction_aware_session
 from pydantic_core import to_jsonable_python
 
-from osprotocol.agents._hosted import as_step, has_steps, warn
+from osprotocol._runtime.replay import STOPPED_TURN
+from osprotocol.agents._hosted import INTERRUPTED, as_step, has_steps, keeps_stopped_turn, warn
 from osprotocol.agents._openai.proxies import Proxy, awaited
+from osprotocol.agents._openai.scope import Scope
 from osprotocol.context import Context, current_context, current_step
 
 _METHODS = ("get_items", "add_items", "pop_item", "clear_session")
@@ -36,6 +38,26 @@ def problem_of(session: Session) -> str | None:
                 "would begin another conversation after a restart; create one in a step, and pass its conversation_id"
             )
     return None
+
+
+async def save_stopped(scope: Scope, session: Session | None) -> None:
+    """Add the round of tool calls that a cancel has interrupted. The SDK stores a round only when it has ended."""
+    calls, name = [one for one in scope.response if one.type == "function_call"], f"{STOPPED_TURN}session.add_items"
+    ids = [call.call_id for call in calls]
+    if session is None or not calls or not keeps_stopped_turn(name, ids):
+        return
+    asked = [one.model_dump(mode="json", exclude_unset=True, warnings=False) for one in scope.response]
+    results = [ItemHelpers.tool_call_output_item(call, scope.outputs.get(call.call_id, INTERRUPTED)) for call in calls]
+
+    async def write() -> None:
+        latest = await awaited(session.get_items(limit=len(asked) + len(results)))
+        known = {(one.get("type"), one.get("call_id")) for one in latest}
+        has_calls = any(("function_call", id) in known for id in ids)  # it has stored them before an approval
+        missing = [one for one in results if (one["type"], one["call_id"]) not in known]
+        if missing:
+            await awaited(session.add_items(missing if has_calls else [*asked, *missing]))
+
+    await as_step(name, ids, write, raises=(Exception,))
 
 
 class SessionInSteps(Proxy):

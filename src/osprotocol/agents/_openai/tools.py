@@ -243,6 +243,8 @@ class _FunctionInSteps(Proxy):
             return await self._run_agent(agent, context, text, decision)
         else:
             output = await step.run(lambda: self._invoke(step, _with_arguments(context, text), text))
+        if not tool.tool_output_guardrails:  # or else the model may not be meant to see it
+            self._scope.outputs[call.id] = output
         return await _past_the_schema(tool, context, output, is_denied=not decision.allowed)
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
@@ -265,6 +267,8 @@ class _FunctionInSteps(Proxy):
         if inner.result is not None and inner.result.interruptions:
             outer.interrupted[key] = inner
             outer.grant(*key, decision)  # the SDK calls the tool again to continue
+        elif not self._owner.tool_output_guardrails:
+            outer.outputs[context.tool_call_id] = output
         return output
 
 

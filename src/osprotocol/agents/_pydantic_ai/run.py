@@ -6,10 +6,11 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
+from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolReturnPart
 from pydantic_ai.tools import RunContext
 
 from osprotocol._runtime.core.running_steps import executing_attempt
-from osprotocol.agents._hosted import is_recorded, is_replaying
+from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
 from osprotocol.agents._verdicts import Verdict
 
 
@@ -67,3 +68,14 @@ def run_of(ctx: RunContext[Any]) -> AgentRun:
     if run is not None and run.id == ctx.run_id:
         return run
     return AgentRun(ctx.run_id, ctx.run_id, ctx.deps)  # its toolsets are prepared before it begins
+
+
+def mark_unknown_outcomes(messages: list[ModelMessage]) -> None:
+    """Reword the results that Pydantic AI makes up for the calls of a stopped turn, which may have had their effect."""
+    for part in (part for message in messages for part in message.parts) if is_hosted() else ():
+        if (
+            isinstance(part, ToolReturnPart)
+            and part.outcome == "interrupted"
+            and part.content == INTERRUPTED_TOOL_RETURN_CONTENT
+        ):
+            part.content = INTERRUPTED
