@@ -11,6 +11,7 @@
     - retries-and-timeouts.md
     - Schedules, concurrency and rate limits: schedules.md
     - Messages and long-running workflows: messages.md
+    - conversation.md
     - incoming-webhooks.md
     - tasks.md
     - hooks.md
