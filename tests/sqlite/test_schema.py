@@ -82,7 +82,7 @@ ALLOWED_SCANS = {
 }
 ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
 # Tables of a small size in a plan: constants, arguments and the recursive family or ancestors themselves.
-SMALL = {"CONSTANT", "a", "above", "f", "family", "held", "json_each", "quoted"}
+SMALL = {"CONSTANT", "a", "above", "f", "family", "held", "json_each", "newest", "quoted"}
 SMALL |= {"heads", "queues", "oldest", "chosen"}  # what a claim has found so far
 
 
