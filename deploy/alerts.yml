@@ -21,6 +21,7 @@ groups:
         expr: >-
           max by (job, workflow) (osp_ready_oldest_seconds) > 300
           and max by (job, workflow) (osp_workers) == 0
+          unless min by (job, workflow) (osp_queue_paused) == 1
         labels: {severity: critical}
         annotations:
           summary: Runs of {{ $labels.workflow }} are waiting, and no worker executes that workflow.
@@ -29,9 +30,33 @@ groups:
         expr: >-
           max by (job, workflow) (osp_ready_oldest_seconds) > 900
           and max by (job, workflow) (osp_workers) > 0
+          unless max by (job, workflow) (osp_queue_oldest_seconds * (1 - osp_queue_paused)) <= 900
         labels: {severity: warning}
         annotations:
           summary: Runs of {{ $labels.workflow }} wait over 15 minutes for a worker. Add workers.
+
+      - alert: OspRunsRetrying
+        expr: >-
+          (max by (job, workflow) (osp_retrying_oldest_seconds) > 300 or max by (job, workflow) (osp_runs_retrying) >= 20)
+          unless min by (job, workflow) (osp_queue_paused) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Runs of {{ $labels.workflow }} keep failing and retrying. See osp queues.
+
+      - alert: OspRunsStopped
+        expr: max by (job, workflow) (osp_runs_stopped) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Runs of {{ $labels.workflow }} have stopped and need a developer. See osp inbox.
+
+      # A pause silences the alerts about waiting and retrying runs, so it must not be forgotten.
+      - alert: OspStillPaused
+        expr: max by (job, workflow, queue) (osp_queue_oldest_seconds * osp_queue_paused) > 7200
+        labels: {severity: warning}
+        annotations:
+          summary: Runs of {{ $labels.workflow }} have waited over 2 hours, and are paused. See osp queues.
 
       - alert: OspWorkerBlocked
         expr: max by (job, worker, name) (osp_worker_blocked_seconds) > 60

@@ -16,6 +16,7 @@ from osprotocol import agents, testing
 from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
 from osprotocol.protocol._stream import StreamItem
+from osprotocol.protocol.snapshot import Retrying
 
 SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     (
@@ -60,7 +61,7 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     ),
     ("The pytest fixture", testing, ("BlockingVirtualClient", "BlockingClock")),
 )
-RETURNED = {"Client": Schedule, "Execution": StreamItem}
+RETURNED = {"Client": Schedule, "Execution": StreamItem, "RunSnapshot": Retrying}
 """A class without a public name, shown after the class whose method returns it."""
 _OBJECTS = {
     "Context": "ctx",

@@ -22,6 +22,7 @@ from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError, NotSupportedError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
+from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
@@ -438,6 +439,10 @@ class Engine(Protocol):
 
     async def backup(self, target: Path) -> None:
         """Copy everything while work goes on."""
+
+    async def queues(self) -> list[QueueHealth]:
+        """How the runs of each workflow and queue are doing."""
+        raise NotSupportedError("queues", self.name, "use one of the built-in engines")
 
     async def statistics(self) -> Statistics:
         """Counts over all runs and requests."""

@@ -30,6 +30,7 @@ from osprotocol._engine.views.large_values import read_parts
 from osprotocol._engine.views.lists import RequestPage, RunPage, last_prunable_key, prunable_keys
 from osprotocol._engine.views.lookup import Find, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader, RunFollower
+from osprotocol._engine.views.queues import read_queues
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import count
 from osprotocol._engine.views.steps import read_steps, with_running
@@ -83,6 +84,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
@@ -623,6 +625,11 @@ class EmbeddedEngine:
 
     def workflows(self) -> list[WorkflowInfo]:
         return [known_workflows()[name].info for name in sorted(self.worker.claimer.selected or known_workflows())]
+
+    async def queues(self) -> list[QueueHealth]:
+        self._check_open()
+        self.store.follow(_OBSERVE_WORKERS_S)
+        return await self.readers.read(lambda one: read_queues(one, self.clock.now(), self.store.liveness.is_alive))
 
     async def statistics(self) -> Statistics:
         self._check_open()

@@ -55,6 +55,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
+from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -489,6 +490,10 @@ class HttpEngine:
 
     def workflows(self) -> list[WorkflowInfo]:
         return list(self._workflows)
+
+    @_asking
+    async def queues(self) -> list[QueueHealth]:
+        return await self._items(QueueHealth, "/queues")
 
     @_asking
     async def statistics(self) -> Statistics:

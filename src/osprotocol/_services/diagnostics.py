@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
-from osprotocol._engine.views.backlog import Backlog, count_by_chosen_queue, read_backlog
+from osprotocol._engine.views.durations import History, read_buckets, read_history
+from osprotocol._engine.views.schedules import skipping_since
 from osprotocol._engine.views.statistics import Decisions, count_decisions
 from osprotocol._store.database import Database
 
@@ -18,14 +19,17 @@ class Diagnostics:
         """Return statistics on how promptly requests are answered."""
         return await self._database.read(lambda reader: count_decisions(reader, self._database.clock.now()))
 
-    async def backlog(self) -> Backlog:
-        """Return the work that waits for a worker, and the workers for it."""
-        database = self._database
-        return await database.read(lambda reader: read_backlog(reader, database.clock.now(), database.is_worker_alive))
+    async def skipping_since(self) -> dict[str, int]:
+        """Return since when schedules have been skipping their runs."""
+        return await self._database.read(skipping_since)
 
-    async def chosen_queues(self) -> list[tuple[str, str, int, bool]]:
-        """Return what `count_by_chosen_queue` does."""
-        return await self._database.read(count_by_chosen_queue)
+    async def duration_buckets(self) -> dict[tuple[str, str, int], tuple[int, int]]:
+        """Return the counters of the duration histogram."""
+        return await self._database.read(read_buckets)
+
+    async def history(self, workflow: str) -> History:
+        """Return the last two days of a workflow."""
+        return await self._database.read(lambda reader: read_history(reader, workflow, self._database.clock.now()))
 
     async def deadlocks(self) -> list[tuple[Holder, ...]]:
         """Return the cycles of runs that wait for each other's slots."""

@@ -48,10 +48,6 @@ class Database:
         """The SQLite file; None for PostgreSQL."""
         return self._store.path
 
-    def is_worker_alive(self, key: int) -> bool:
-        """Return whether a worker's process is alive. Its row is updated only once another worker has noticed."""
-        return self._store.liveness.is_alive(key)
-
     async def read(self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
         return await self._readers.read(query)

@@ -114,7 +114,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at") -> dict[s
     }
     queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
     queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
-    queries |= read_queries(package, "queries.sql")
+    queries |= read_queries("_store", "health.sql") | read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
         queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", also)

@@ -32,7 +32,7 @@ _MODULES_BY_COMMAND = {
     "pause": ("control",), "resume": ("control",), "cancel": ("control",), "retry": ("control",),
     "fork": ("control",),
     "serve": ("serve",), "mcp": ("mcp",), "worker": ("workers",), "workers": ("workers",), "evict": ("workers",),
-    "workflows": ("workers",), "check": ("check",),
+    "workflows": ("workers",), "queues": ("queues",), "check": ("check",),
     "delete": ("control",), "backup": ("maintenance",), "move": ("maintenance",), "prune": ("maintenance",),
     "migrate": ("maintenance",), "doctor": ("maintenance",),
     "user": ("accounts",), "token": ("accounts",), "audit": ("accounts", "audit_export"), "receiver": ("receivers",),

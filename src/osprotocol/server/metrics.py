@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import accumulate, groupby, product
 
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Histogram, generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
+from prometheus_client.utils import floatToGoString
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._clock import monotonic_s, to_datetime
-from osprotocol._engine.views.backlog import Backlog
+from osprotocol._engine.views.durations import DURATION_BOUNDS_S, OUTCOMES
 from osprotocol._engine.views.statistics import Decisions
+from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.statistics import Statistics
@@ -80,7 +83,9 @@ class Metrics:
         decisions: Decisions,
         schedules: Sequence[ScheduleInfo],
         workers: Iterable[WorkerInfo],
-        backlog: Backlog,
+        queues: Sequence[QueueHealth],
+        skipping_since: Mapping[str, int],
+        durations: Mapping[tuple[str, str, int], tuple[int, int]],
     ) -> bytes:
         """Everything in Prometheus's text format."""
         runs = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
@@ -118,31 +123,68 @@ class Metrics:
             ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.resets),
         )
         now = [*(GaugeMetricFamily(*one) for one in gauges), *(CounterMetricFamily(*one) for one in counters)]
-        now += _schedule_gauges(schedules, backlog, statistics.at) + _worker_gauges(workers, statistics.at)
-        known = [*(one.workflow for one in statistics.workflows), *(one.workflow for one in schedules)]
-        now += _backlog_gauges(backlog, known, statistics.at)
+        now += _schedule_gauges(schedules, skipping_since, statistics.at) + _worker_gauges(workers, statistics.at)
+        named = [one for one in queues if one.workflow]
+        now += [*_workflow_gauges(named), *_queue_gauges(queues), _duration_histogram(named, durations)]
         return generate_latest(_Told([runs, ages, waits, *now, *self._registry.collect()]))
 
 
-def _backlog_gauges(backlog: Backlog, known: Iterable[str], now: datetime) -> list[GaugeMetricFamily]:
-    """Return gauges with a value for every workflow, also 0: an autoscaler takes a missing one for an error."""
-    workflows = sorted({*known, *backlog.ready, *backlog.executing, *backlog.workers})
-    ages = {workflow: _age_s(to_datetime(since), now) for workflow, since in backlog.ready_since.items()}
-    gauges: tuple[tuple[str, str, Mapping[str, float]], ...] = (
-        ("osp_runs_ready", "Runs that wait only for a worker, including due timers and schedules.", backlog.ready),
-        ("osp_runs_executing", "Runs that a worker holds.", backlog.executing),
-        ("osp_ready_oldest_seconds", "Time for which the oldest ready run has waited for a worker.", ages),
-        ("osp_workers", "Workers that take runs of a workflow.", backlog.workers),
+def _workflow_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
+    """Yield gauges with a value for every workflow, also 0: an autoscaler takes a missing one for an error."""
+    gauges: tuple[tuple[str, str, Callable[[list[QueueHealth]], float]], ...] = (
+        ("osp_runs_ready", "Runs that wait only for a worker, including due timers and schedules.",
+         lambda own: sum(one.ready for one in own)),
+        ("osp_runs_executing", "Runs that a worker holds.", lambda own: sum(one.executing for one in own)),
+        ("osp_ready_oldest_seconds", "Time for which the oldest ready run has waited for a worker.",
+         lambda own: max(one.oldest_wait_ms for one in own) / 1_000),
+        ("osp_workers", "Workers that take runs of a workflow.",
+         lambda own: len({worker for one in own for worker in one.workers})),
+        ("osp_runs_retrying", "Runs that are retrying a step or an attempt.",
+         lambda own: sum(one.retrying.runs for one in own if one.retrying)),
+        ("osp_retrying_oldest_seconds", "Longest time for which a run has been retrying.",
+         lambda own: max(one.retrying.longest_ms if one.retrying else 0 for one in own) / 1_000),
+        ("osp_runs_stopped", "Runs that have stopped for attention.",
+         lambda own: sum(one.stopped.runs for one in own if one.stopped)),
+    )  # fmt: skip
+    for name, text, value_of in gauges:
+        family = GaugeMetricFamily(name, text, labels=["workflow"])
+        for workflow, own in groupby(queues, lambda one: one.workflow):
+            family.add_metric([workflow], value_of(list(own)))
+        yield family
+
+
+def _queue_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
+    gauges: tuple[tuple[str, str, Callable[[QueueHealth], float]], ...] = (
+        ("osp_queue_ready", "As osp_runs_ready, by queue.", lambda one: one.ready),
+        ("osp_queue_executing", "As osp_runs_executing, by queue.", lambda one: one.executing),
+        ("osp_queue_oldest_seconds", "As osp_ready_oldest_seconds, by queue.", lambda one: one.oldest_wait_ms / 1_000),
+        ("osp_queue_workers", "As osp_workers, by queue.", lambda one: len(one.workers)),
+        ("osp_queue_paused", "1 if the workflow or the queue is paused.", lambda one: bool(one.pauses)),
     )
-    families = []
-    for name, text, value_by_workflow in gauges:
-        families.append(GaugeMetricFamily(name, text, labels=["workflow"]))
-        for workflow in workflows:
-            families[-1].add_metric([workflow], value_by_workflow.get(workflow, 0))
-    return families
+    for name, text, value_of in gauges:
+        family = GaugeMetricFamily(name, text, labels=["workflow", "queue"])
+        for one in queues:
+            family.add_metric([one.workflow, one.queue], value_of(one))
+        yield family
 
 
-def _schedule_gauges(schedules: Iterable[ScheduleInfo], backlog: Backlog, now: datetime) -> list[GaugeMetricFamily]:
+def _duration_histogram(
+    queues: Sequence[QueueHealth], durations: Mapping[tuple[str, str, int], tuple[int, int]]
+) -> HistogramMetricFamily:
+    """Return series that begin at 0, so that rate() sees the first run, and that outlast the runs which they count."""
+    text, bounds = "Time from the start of a run's first attempt to its end.", DURATION_BOUNDS_S
+    family = HistogramMetricFamily("osp_run_duration_seconds", text, labels=["workflow", "status"])
+    workflows = {one.workflow for one in queues} | {workflow for workflow, _, _ in durations}
+    for labels in product(sorted(workflows), OUTCOMES):
+        runs, total_ms = zip(*(durations.get((*labels, n + 1), (0, 0)) for n in range(len(bounds))), strict=True)
+        buckets = list(zip(map(floatToGoString, bounds), accumulate(runs), strict=True))
+        family.add_metric(labels, buckets, sum(total_ms) / 1_000)
+    return family
+
+
+def _schedule_gauges(
+    schedules: Iterable[ScheduleInfo], skipping_since: Mapping[str, int], now: datetime
+) -> list[GaugeMetricFamily]:
     overdue, skipped, failing = (
         GaugeMetricFamily(name, text, labels=["schedule"])
         for name, text in (
@@ -152,7 +194,7 @@ def _schedule_gauges(schedules: Iterable[ScheduleInfo], backlog: Backlog, now: d
         )
     )
     for schedule in schedules:
-        skipped_at = backlog.skipping_since.get(schedule.name)
+        skipped_at = skipping_since.get(schedule.name)
         since = schedule.overdue_since if skipped_at is None else to_datetime(skipped_at)
         overdue.add_metric([schedule.name], _age_s(since, now))
         skipped.add_metric([schedule.name], schedule.skipped_in_a_row)

@@ -70,3 +70,21 @@ def _is_blocked(reader: Reader, schedule: Schedule) -> bool:
         return False
     run = reader.find(schedule.skipped_for)
     return run is not None and not run.is_final
+
+
+def skipping_since(reader: Reader) -> dict[str, int]:
+    """Return, by schedule, the first of its newest ticks if these were skipped."""
+    schedules = map(Schedule._make, reader.rows("all_schedules"))
+    return {one.name: tick for one in schedules if (tick := _first_skipped(reader, one)) is not None}
+
+
+def _first_skipped(reader: Reader, schedule: Schedule) -> int | None:
+    """Return the first of a schedule's newest ticks that were all skipped."""
+    if not schedule.skipped_in_a_row or schedule.paused_at is not None or schedule.error is not None:
+        return None
+    run = reader.find(schedule.run or "") or reader.find(schedule.skipped_for or "")
+    after = schedule.since if run is None else max(schedule.since, run.created_at)
+    try:
+        return min(next(iter(schedule.timing.after(after))), schedule.settled_at)
+    except Exception:  # noqa: BLE001 - a rule that cannot be computed here is reported as the schedule's problem
+        return None

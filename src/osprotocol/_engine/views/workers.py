@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from typing import Any
 
@@ -42,12 +41,6 @@ def describe_unserved(queue: str, workflow: str) -> str:
     """Return why a run is stuck whose queue has no worker."""
     advice = f"start one with 'osp worker TARGET --queue {queue}'"
     return f"no running worker serves queue {queue!r} for workflow {workflow!r}; {advice}"
-
-
-def queue_named_in(stuck: str | None) -> str | None:
-    """Return the queue in a text of `describe_unserved`; None for any other text."""
-    found = re.match(r"no running worker serves queue '([^']+)'", stuck or "")
-    return None if found is None else found[1]
 
 
 def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool]) -> WorkerInfo:

@@ -63,19 +63,6 @@ ORDER BY {lane}, deaths, {place} LIMIT 1;
 -- name: count_ready
 SELECT count(*) FROM runs WHERE {place} IS NOT NULL AND {lane} = ?;
 
--- name: ready_by_workflow
-SELECT min(workflow), count(*), min({ready_since}) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) GROUP BY {lane};
-
--- The runs that need a worker of the queue that their start chose.
--- name: count_by_chosen_queue
-SELECT workflow || '', queue, count(*) FROM runs
-WHERE /* indexed */ (ended_at IS NULL) AND queue IS NOT NULL AND status <> 'awaiting' GROUP BY 1, 2;
-
--- Grouped by an expression, or the database would read all runs in the order of their workflows.
--- name: due_by_workflow
-SELECT workflow || '', count(*), min(due_at) FROM runs
-WHERE due_at <= ? AND owner IS NULL AND ready_at IS NULL AND pause_at IS NULL GROUP BY 1;
-
 -- name: due_runs
 SELECT key FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
 

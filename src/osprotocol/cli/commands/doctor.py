@@ -8,8 +8,11 @@ from collections.abc import AsyncIterator, Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING, get_args
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._store.doctor import Finding, Level
+from osprotocol._text.status import is_pause
+from osprotocol.cli.commands.queues import incidents
 from osprotocol.cli.output import clean, duration, so_far
 from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
@@ -43,6 +46,7 @@ async def check_everything(session: Session) -> list[Finding]:
             if session.is_shared:  # the SQLite checks have already verified the audit log
                 findings.append(await _check_audit_log(services))
             findings += [one async for one in _check_workers_and_runs(client)]
+            findings += incidents(await engine_of(client).queues())
             findings += _check_schedules([one.info for one in await client.schedules()])
             findings += [_check_webhook(one) for one in await services.webhooks.all()]
             findings += [one async for one in _check_notifications(services)]
@@ -161,7 +165,7 @@ async def _check_workers_and_runs(client: Client) -> AsyncIterator[Finding]:
     count_by_status, stuck = Counter[str](), list[RunSnapshot]()
     async for run in client.runs(status=_UNFINISHED_STATUSES):
         count_by_status[run.status.value] += 1
-        if run.stuck or run.damaged:
+        if (run.stuck and not is_pause(run.stuck)) or run.damaged:
             stuck.append(run)
     counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
     yield Finding("runs", "good", f"{count_by_status.total()} unfinished{f': {counts}' if counts else ''}")

@@ -40,6 +40,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
@@ -355,6 +356,11 @@ class ScopedEngine:
         """Return the schedules of the visible workflows, redacted."""
         visible = [one for one in await self._engine.schedules() if self._who.sees(one.workflow)]
         return [redact_any(one, fully=self._fully) for one in visible]
+
+    async def queues(self) -> list[QueueHealth]:
+        """Return how the visible workflows are doing, with their errors redacted."""
+        visible = [one for one in await self._engine.queues() if self._who.sees(one.workflow)]
+        return [redact_model(one, fully=self._fully) for one in self._scope.without_child_errors(visible)]
 
     async def statistics(self) -> Statistics:
         """Return the statistics of the visible workflows."""

@@ -19,9 +19,10 @@ from osprotocol._invisible import mark_invisible
 from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
-from osprotocol._text.status import approvals_of, error_text, on_expiry, status_words
+from osprotocol._text.status import approvals_of, error_line, error_text, on_expiry, status_words
 from osprotocol._values.redaction import redact
 from osprotocol.errors import OSProtocolError
+from osprotocol.protocol._queues import pauses_in
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -129,6 +130,8 @@ environment.globals.update(
     count=format.count,
     changed_in=lambda request, most=3: summary(changes_of(request), most),
     error_text=error_text,
+    error_line=error_line,
+    pauses_in=pauses_in,
     status_words=status_words,
     approvals_of=approvals_of,
     on_expiry=on_expiry,

@@ -58,8 +58,9 @@ async def get_metrics(request: Request, here: Here, who: Annotated[Principal, al
     problems = await readiness.problems(here.unscoped.engine.problems)
     statistics, webhooks = await here.engine.statistics(), await here.services.webhooks.all()
     decisions, schedules = await here.services.diagnostics.decision_statistics(), await here.engine.schedules()
-    workers, backlog = await here.engine.workers(), await here.services.diagnostics.backlog()
-    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers, backlog)
+    workers, diagnostics = await here.engine.workers(), here.services.diagnostics
+    work = await here.engine.queues(), await diagnostics.skipping_since(), await diagnostics.duration_buckets()
+    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers, *work)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 

@@ -9,6 +9,8 @@ from starlette.responses import Response
 
 from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol.protocol._queues import QueueHealth
+from osprotocol.protocol.events import Page
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -30,6 +32,12 @@ Columns = Annotated[
 async def get_statistics(here: Here, who: Reader) -> Response:
     """Get counts of runs and requests. They can be a few seconds old."""
     return reply(await here.engine.statistics())
+
+
+@router.get("/queues", responses=responses_of(Page[QueueHealth], *READ_ERRORS))
+async def list_queues(here: Here, who: Reader) -> Response:
+    """Get, for each workflow and queue, the runs that are ready, executing, retrying or stopped, and its workers."""
+    return reply(Page[QueueHealth](items=tuple(await here.engine.queues())))
 
 
 @router.get("/statistics/failures", responses=responses_of(Failures, *READ_ERRORS, e.InvalidOptionError))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -11,24 +12,20 @@ from urllib.parse import urlencode
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol import _limits
 from osprotocol._engine.runs.deadlocks import describe_cycle
-from osprotocol._engine.views.workers import queue_named_in
 from osprotocol._text.status import error_line
-from osprotocol.engine import Filter, RequestFilter
+from osprotocol.engine import Filter
 from osprotocol.errors import RunNotFoundError
-from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.failures import Failure, Failures
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.protocol.statistics import Statistics
 from osprotocol.server import eligibility
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
-from osprotocol.server.console.summaries.overview import Overview, orphans_of, sentences
+from osprotocol.server.console.summaries.overview import Overview, sentences
 from osprotocol.server.console.summaries.rows import cause_in
 from osprotocol.server.state import Here, ScopedState
 
@@ -38,8 +35,6 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 _CHOICES = ("24h", "7d")
 _REASONS = 6
 _REQUESTS = 6
-_WAITING = (RunStatus.PENDING, RunStatus.IN_PROGRESS)
-_STOPPED = 50
 _SPARK_PX = 20
 
 
@@ -78,33 +73,28 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     ended = sum(one.completed + one.failed + one.cancelled for one in histogram.columns)
     failed = sum(one.failed for one in histogram.columns)
     statistics = await here.client.statistics()
-    stopped = await here.engine.requests(RequestFilter(kind="attention"), _STOPPED, None)
+    queues = await here.engine.queues()
     living = [worker for worker in await here.client.workers() if worker.status == "alive"]
     asked, asked_more = await eligibility.oldest(here, None)
     mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
     deadlocks = [
         cycle for cycle in await here.services.diagnostics.deadlocks() if all(who.sees(one.workflow) for one in cycle)
     ]
-    orphans = await _orphans(here, statistics, living) if living else {}
-    queue_by_orphan, counted = await _queues_of(here, list(orphans)), set(orphans)
-    for name, queue, runs, has_worker in await here.services.diagnostics.chosen_queues() if living else ():
-        if has_worker and name in counted:
-            orphans[name] -= runs
-        elif not has_worker and name not in counted and who.sees(name):
-            orphans[name], queue_by_orphan[name] = orphans.get(name, 0) + runs, queue
-    orphans = {name: runs for name, runs in orphans.items() if runs > 0}
+    unserved, orphans = [one for one in queues if one.unserved and not one.pauses], Counter[str]()
+    for lane in unserved:
+        orphans[lane.workflow] += lane.unserved
     overview = Overview(
         workers=len(living),
         orphans=orphans,
-        queue_by_orphan={name: queue for name, queue in queue_by_orphan.items() if name in orphans},
+        queue_by_orphan={one.workflow: one.queue for one in unserved if one.is_queue_unserved},
+        queues=queues,
         unhealthy=[worker for worker in living if worker.problem is not None],
         deadlocks=len(deadlocks),
         period=period.words,
         ended=ended,
         failed=failed,
         same_cause=failures.items[0].runs if failures.items else 0,
-        stopped=len(stopped.items),
-        has_more_stopped=stopped.next_cursor is not None,
+        stopped=sum(one.stopped.runs for one in queues if one.stopped),
         open_requests=len(asked),
         has_more_requests=asked_more,
         mine=len(mine),
@@ -126,32 +116,11 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         deadlocks=[(cycle, describe_cycle(cycle)) for cycle in deadlocks[:_REASONS]],
         reasons=reasons,
         other_reasons=len(failures.items) - len(reasons),
-        stopped=stopped.items[:_REQUESTS],
         asked=sorted(asked, key=eligibility.urgency)[:_REQUESTS],
         mine={one.id for one in mine},
         soon=moment + timedelta(hours=1),
         may_steer=may_steer,
     )
-
-
-async def _orphans(here: ScopedState, statistics: Statistics, living: list[WorkerInfo]) -> dict[str, int]:
-    """As `orphans_of`, without the child runs that a worker executes for their parents."""
-    orphans = orphans_of(statistics, living)
-    for name in orphans.keys() & {name for worker in living for name in worker.child_workflows}:
-        page = await here.client.runs(workflow=name, status=_WAITING, children=None, limit=_limits.PAGE_SIZE)
-        has_stuck = any(run.stuck for run in page.items)
-        orphans[name] = orphans[name] - sum(not run.stuck for run in page.items) if has_stuck else 0
-    return {name: runs for name, runs in orphans.items() if runs > 0}
-
-
-async def _queues_of(here: ScopedState, workflows: list[str]) -> dict[str, str]:
-    """By workflow, the queue whose lack of workers keeps its runs waiting."""
-    queues: dict[str, str] = {}
-    for name in workflows:
-        page = await here.client.runs(workflow=name, status=_WAITING, children=None)
-        if queue := next(filter(None, (queue_named_in(run.stuck) for run in page.items)), None):
-            queues[name] = queue
-    return queues
 
 
 def _address(start: datetime, end: datetime) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Annotated, Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from fastapi import Query
 from fastapi import Request as HttpRequest
@@ -37,7 +37,9 @@ from osprotocol.server.console.schema_forms.entries import Entries, entries_in, 
 from osprotocol.server.console.schema_forms.fields import Form
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.console.schema_forms.start import ACTIONS, options_of, start
+from osprotocol.server.console.selection import written
 from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
+from osprotocol.server.console.summaries.trends import trends_of
 from osprotocol.server.routes.workflows import find_workflow
 from osprotocol.server.state import Here, ScopedState
 
@@ -79,9 +81,10 @@ async def workflows_page(http: HttpRequest, here: Here, who: Reader) -> HTMLResp
     """The registry: each workflow, how its runs ended lately, how long they and people take."""
     known = {info.name: info for info in here.client.workflows()}
     counts, start = await _counts(here), now(http) - timedelta(days=_DAYS)
-    names = [*known, *sorted(counts.keys() - known.keys())]
+    queues = await here.engine.queues()
+    names = [*known, *sorted({*counts, *(one.workflow for one in queues if one.workflow)} - known.keys())]
     lines = await asyncio.gather(*(_line(here, name, known.get(name), counts.get(name), start) for name in names))
-    return await render(http, "workflows.html", lines=lines, days=_DAYS)
+    return await render(http, "workflows.html", lines=lines, days=_DAYS, queues=queues)
 
 
 async def _line(
@@ -98,12 +101,26 @@ async def _line(
 
 @router.get("/workflows/{name}")
 async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -> HTMLResponse:
-    """One workflow: what it takes and gives, and its newest runs."""
-    info = find_workflow(here, name)
-    runs = await here.engine.list_runs(Filter(workflow=name), _RECENT, None)
-    counts = (await _counts(here)).get(name)
-    form = None if info.input_schema is None else Form(info.input_schema, label="Input")
-    return await render(http, "workflow.html", workflow=info, runs=runs.items, counts=counts, form=form)
+    """One workflow: how it is doing, its newest runs, and, if it can be started here, what it takes and gives."""
+
+    def url_for(status: str, start: datetime, end: datetime) -> str:
+        bounds = {"endedAfter": written(start), "endedBefore": written(end), "continued": "too", "children": "too"}
+        return f"/runs?{urlencode({'workflow': name, 'status': status, **bounds})}"
+
+    queues = [one for one in await here.engine.queues() if one.workflow == name]
+    is_elsewhere = queues and all(info.name != name for info in here.client.workflows())
+    info = None if is_elsewhere else find_workflow(here, name)
+    return await render(
+        http,
+        "workflow.html",
+        named=name,
+        workflow=info,
+        queues=queues,
+        trends=trends_of(await here.services.diagnostics.history(name), now(http), url_for),
+        runs=(await here.engine.list_runs(Filter(workflow=name), _RECENT, None)).items,
+        counts=(await _counts(here)).get(name),
+        form=None if info is None or info.input_schema is None else Form(info.input_schema, label="Input"),
+    )
 
 
 @router.get("/workflows/{name}/start")

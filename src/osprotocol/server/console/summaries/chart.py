@@ -27,11 +27,13 @@ class Column:
         at: the start of the interval.
         href: the URL that lists the column's runs.
         runs: the counts by status, from bottom to top.
+        label: what the column shows, if it is no count.
     """
 
     at: datetime
     href: str
     runs: Mapping[str, int]
+    label: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,4 +119,4 @@ def _lay_out_column(column: Column, left: float, width: float, height: int, scal
             top -= part_height
             parts.append(Part(status, top, part_height))
     label = ", ".join(f"{number:,} {status}" for status, number in column.runs.items() if number)
-    return DrawnColumn(column.at, column.href, label or count(0, "run"), left, width, tuple(parts))
+    return DrawnColumn(column.at, column.href, column.label or label or count(0, "run"), left, width, tuple(parts))

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from osprotocol._text.format import count, listed, rough
+from osprotocol._text.format import count, duration, listed, rough
+from osprotocol.protocol._queues import QueueHealth, pauses_in
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import ScheduleInfo
@@ -33,6 +34,7 @@ class Overview:
         oldest: when the oldest request was opened.
         working: the number of runs in progress.
         unhealthy: the running workers that execute nothing.
+        queues: how each workflow and queue is doing.
         schedules: the schedules that start no runs although they are not paused.
     """
 
@@ -53,6 +55,7 @@ class Overview:
     working: int = 0
     unhealthy: Sequence[WorkerInfo] = ()
     schedules: Sequence[ScheduleInfo] = ()
+    queues: Sequence[QueueHealth] = ()
 
     @property
     def is_down(self) -> bool:
@@ -62,7 +65,7 @@ class Overview:
 
 
 def orphans_of(statistics: Statistics, workers: Iterable[WorkerInfo]) -> dict[str, int]:
-    """Return, by workflow, the number of pending and in-progress runs whose workflow no live worker has."""
+    """Count the runs whose workflow no live worker has. Unused; earlier releases have this name."""
     served = {name for worker in workers for name in worker.workflows}
     waiting = {
         one.workflow: one.runs.get(RunStatus.PENDING, 0) + one.runs.get(RunStatus.IN_PROGRESS, 0)
@@ -75,6 +78,7 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     """Return the sentences that summarize the overview, most urgent first."""
     lines = [
         *_outage_sentences(overview),
+        *_queue_sentences(overview.queues),
         *_schedule_sentences(overview),
         *_failure_sentences(overview),
         *_request_sentences(overview, now),
@@ -88,6 +92,8 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
         is_one = overview.working == 1
         runs = f"{count(overview.working, 'run')} {'is' if is_one else 'are'} in progress on {workers}."
         lines.append(runs if overview.working else f"{workers} {'is' if overview.workers == 1 else 'are'} ready.")
+    if limited := sum(one.limited for one in overview.queues):
+        lines.append(f"{count(limited, 'run waits', 'runs wait')} behind a limit.")
     return tuple(lines)
 
 
@@ -109,6 +115,16 @@ def _outage_sentences(overview: Overview) -> Iterable[str]:
         yield f"Worker {overview.unhealthy[0].name} is blocked."
     elif overview.unhealthy:
         yield f"{count(len(overview.unhealthy), 'worker')} are blocked."
+
+
+def _queue_sentences(queues: Sequence[QueueHealth]) -> Iterable[str]:
+    if retrying := sum(one.retrying.runs for one in queues if one.retrying):
+        yield f"{count(retrying, 'run is', 'runs are')} retrying after an error."
+    if behind := [one for one in queues if one.has_backlog]:
+        runs, oldest_ms = sum(one.ready for one in behind), max(one.oldest_wait_ms for one in behind)
+        yield f"{count(runs, 'run waits', 'runs wait')} for a free worker, the oldest for {duration(oldest_ms)}."
+    if paused := [f"{one.kind} {one.name}" for one in pauses_in(queues)]:
+        yield f"The {listed(paused)} {'is' if len(paused) == 1 else 'are'} paused."
 
 
 def _schedule_sentences(overview: Overview) -> Iterable[str]:

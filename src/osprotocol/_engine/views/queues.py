@@ -1,0 +1,187 @@
+"""The read model behind Today, the workflow pages, `osp queues`, `osp doctor` and the metrics. It needs no worker."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cache
+from typing import NamedTuple
+
+from osprotocol._clock import US_PER_MS, to_datetime
+from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._engine.views.durations import Ended, count_of, median_ms, read_ended
+from osprotocol._engine.views.pauses import read_pauses
+from osprotocol._engine.views.workers import unserved_queue
+from osprotocol._lifecycle.schedules import Schedule
+from osprotocol._lifecycle.snapshot import retrying_of
+from osprotocol._lifecycle.state import QUEUE, RequestState
+from osprotocol._runtime.versions import Peer, codes_in, definitions_in, known_in
+from osprotocol._store.interface import Reader
+from osprotocol._values.json import decode_or
+from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol._pauses import PauseInfo
+from osprotocol.protocol._queues import QueueHealth, Retries, Stopped
+
+_RETRY_TIMES = re.compile(r"\[\d+,(\d+),(\d+),(\d+),")
+
+
+class _Group(NamedTuple):
+    """A row of the query ``unfinished_groups``. `key` is its newest run."""
+
+    workflow: str
+    queue: str | None
+    owner: int | None
+    key: int
+    runs: int
+    ready: int
+    ready_since: int | None
+    limited: int
+    moving: int
+    retrying: int
+
+
+class _Retry(NamedTuple):
+    failed_at: int
+    key: int
+    since: int
+    next_at: int
+
+
+@dataclass(slots=True)
+class _Lane:
+    """What has been found so far about one workflow in one queue."""
+
+    ready_by_instant: Counter[int] = field(default_factory=Counter)
+    limited: int = 0
+    executing: int = 0
+    unserved: int = 0
+    is_queue_unserved: bool = False
+    is_chosen: bool = False
+    retries: list[_Retry] = field(default_factory=list)
+    attention: list[tuple[int, str, int]] = field(default_factory=list)
+    ended: list[Ended] = field(default_factory=list)
+
+
+def read_queues(reader: Reader, now: int, is_alive: Callable[[int], bool]) -> list[QueueHealth]:
+    """Return every workflow with runs, workers, a schedule or a pause, once for each of its queues, sorted by name."""
+    return _Survey(reader, now, is_alive).read()
+
+
+class _Survey:
+    def __init__(self, reader: Reader, now: int, is_alive: Callable[[int], bool]) -> None:
+        self._reader, self._now, self._load = reader, now, cache(reader.load)
+        self._peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
+        self._died_at = {peer.key: peer.seen_at for peer in self._peers if not is_alive(peer.key)}
+        self._alive = [peer for peer in self._peers if peer.key not in self._died_at]
+        self._lanes = defaultdict[tuple[str, str], _Lane](_Lane)
+        # The newest worker knows the queue of a workflow, and a running one knows better than one that has left.
+        code = [accepts for _, accepts in reader.rows_for_display("code_of_workers")]
+        code += [peer.accepts for peer in self._alive]
+        self._declared = {name: one.queue for accepts in code for name, one in known_in(accepts).items()}
+
+    def _lane(self, workflow: str, chosen: str | None = None) -> _Lane:
+        lane = self._lanes[workflow, chosen or self._declared.get(workflow, DEFAULT_QUEUE)]
+        lane.is_chosen |= chosen is not None
+        return lane
+
+    def read(self) -> list[QueueHealth]:
+        reader, pauses = self._reader, read_pauses(self._reader)
+        self._add_unfinished()
+        for one in map(Schedule._make, reader.rows("all_schedules")):
+            lane = self._lane(one.workflow, decode_or(one.options, dict, {}).get("queue"))
+            if one.next_at is not None and one.next_at <= self._now:
+                lane.ready_by_instant[one.next_at] += 1
+        names = [name for (name,) in reader.rows_for_display("ended_workflows")]
+        for run in read_ended(reader, names, self._now, 1):
+            self._lane(run.workflow, run.queue).ended.append(run)
+        names += [name for peer in self._peers for name in codes_in(peer.workflows)]
+        for name in (*names, *(one.name for one in pauses if one.kind == "workflow")):
+            self._lane(name)
+        for queue in {one.name for one in pauses if one.kind == "queue"} - {queue for _, queue in self._lanes}:
+            self._lane("", queue)
+        return [self._shown(workflow, queue, pauses) for workflow, queue in sorted(self._lanes)]
+
+    def _add_unfinished(self) -> None:
+        rows = self._reader.rows_for_display
+        groups = list(map(_Group._make, rows("unfinished_groups", (self._now,))))
+        self._reader.prefetch("load_run", ((one.key,) for one in groups if one.owner is None))
+        for group in groups:
+            if group.owner is None:
+                with suppress(CorruptDatabaseError):  # lists and `osp doctor` report the damage
+                    self._find_workers(group)
+            lane = self._lane(group.workflow, group.queue)
+            lane.limited += group.limited
+            if group.ready_since is not None:
+                lane.ready_by_instant[group.ready_since] += group.ready
+            if group.owner in self._died_at:  # even if nobody has released its runs yet
+                lane.ready_by_instant[self._died_at[group.owner]] += group.runs
+            elif group.owner is not None:
+                lane.executing += group.runs
+        has_retries = any(one.retrying for one in groups)
+        for workflow, queue, key, paused_us, text in rows("retrying_runs") if has_retries else ():
+            if found := _RETRY_TIMES.match(text):
+                since, failed_at, until = map(int, found.groups())
+                self._lane(workflow, queue).retries.append(_Retry(failed_at, key, since, until + paused_us))
+        for workflow, queue, opened_at, request_id, key in rows("open_attention"):
+            if workflow is not None:
+                self._lane(workflow, queue).attention.append((opened_at, request_id, key))
+
+    def _find_workers(self, group: _Group) -> None:
+        run = self._load(group.key)
+        if run is None or any(peer.definition_for(run, self._load) for peer in self._alive):
+            return
+        if group.queue is None:
+            self._declared.setdefault(run.workflow, decode_or(run.labels, dict, {}).get(QUEUE, DEFAULT_QUEUE))
+        lane = self._lane(group.workflow, group.queue)
+        lane.unserved += group.moving
+        lane.is_queue_unserved |= group.moving > 0 and unserved_queue(self._reader, run) is not None
+
+    def _shown(self, workflow: str, queue: str, pauses: list[PauseInfo]) -> QueueHealth:
+        lane, now = self._lanes[workflow, queue], self._now
+        is_declared = queue == self._declared.get(workflow, DEFAULT_QUEUE)
+        workers = (
+            peer
+            for peer in self._alive
+            if (is_declared and workflow in definitions_in(peer.workflows, peer.accepts)[0])
+            or (lane.is_chosen and peer.serves(workflow, queue))
+        )
+        return QueueHealth(
+            workflow=workflow,
+            queue=queue,
+            ready=lane.ready_by_instant.total(),
+            oldest_wait_ms=(now - min([now, *lane.ready_by_instant])) // US_PER_MS,
+            limited=lane.limited,
+            executing=lane.executing,
+            retrying=self._retries(lane.retries),
+            stopped=self._stopped(lane.attention) if lane.attention else None,
+            pauses=tuple(one for one in pauses if one.name == (queue if one.kind == "queue" else workflow)),
+            workers=tuple(peer.id for peer in workers if peer.takes_runs(now)),
+            unserved=lane.unserved,
+            is_queue_unserved=lane.is_queue_unserved,
+            completed_last_hour=count_of(lane.ended, "completed"),
+            failed_last_hour=count_of(lane.ended, "failed"),
+            median_ms=median_ms(one.length_us for one in lane.ended if one.status == "completed"),
+        )
+
+    def _retries(self, retries: list[_Retry]) -> Retries | None:
+        for newest in sorted(retries, reverse=True):
+            with suppress(CorruptDatabaseError):  # show the failure before it
+                if (run := self._load(newest.key)) and (last := retrying_of(run)):
+                    return Retries(
+                        runs=len(retries),
+                        since=to_datetime(min(one.since for one in retries)),
+                        longest_ms=max(0, *(min(self._now, one.next_at) - one.since for one in retries)) // US_PER_MS,
+                        next_at=to_datetime(min(one.next_at for one in retries)),
+                        run_id=run.id,
+                        last=last,
+                    )
+        return None
+
+    def _stopped(self, attention: list[tuple[int, str, int]]) -> Stopped:
+        (since, _, _), (_, newest, _) = min(attention), max(attention)
+        [request] = map(RequestState._make, self._reader.rows_for_display("request_by_id", (newest,)))
+        runs = len({key for _, _, key in attention})
+        return Stopped(runs=runs, since=to_datetime(since), run_id=newest.rpartition("-")[0], reason=request.prompt)

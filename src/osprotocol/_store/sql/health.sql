@@ -1,0 +1,50 @@
+-- What _engine/views/queues.py and durations.py read: unfinished runs, counters, and the runs that ended in a period.
+
+-- One row for the runs that the same workers can execute. Grouped by an expression, or the database would read all runs
+-- in the order of their workflows.
+-- name: unfinished_groups
+SELECT name, queue, owner, max(key), count(*), count(since), min(since), count(limited), count(moving), count(failing) FROM (
+  SELECT workflow || '' AS name, queue, owner, key, format,
+    CASE WHEN parent IS NOT NULL THEN (SELECT workflow FROM runs WHERE key = r.parent) END AS above,
+    CASE WHEN ready_at IS NOT NULL THEN {ready_since} WHEN due_at <= ? AND owner IS NULL AND pause_at IS NULL THEN due_at END AS since,
+    CASE WHEN line IS NOT NULL AND placed_at IS NULL AND wake_at IS NULL AND pause_at IS NULL THEN 1 END AS limited,
+    CASE WHEN status <> 'awaiting' AND pause_at IS NULL THEN 1 END AS moving,
+    CASE WHEN {is_retrying} THEN 1 END AS failing
+  FROM runs r WHERE /* indexed */ (ended_at IS NULL)
+) AS unfinished GROUP BY name, queue, owner, format, above;
+
+-- Only the numbers at the beginning of the column: an error may be long.
+-- name: retrying_runs
+SELECT workflow, queue, key, paused_us, substr(retrying, 1, 80) FROM runs r WHERE /* indexed */ (ended_at IS NULL) AND {is_retrying};
+
+-- name: open_attention
+SELECT (SELECT workflow FROM runs WHERE key = q.run), (SELECT queue FROM runs WHERE key = q.run), opened_at, id, run
+FROM requests q WHERE status = 'open' AND /* indexed */ (kind = 'attention');
+
+-- name: ended_workflows
+SELECT workflow FROM ended_runs GROUP BY workflow HAVING sum(runs) > 0;
+
+-- name: duration_buckets
+SELECT workflow, status, bucket, sum(timed), sum(timed_ms) FROM ended_runs
+WHERE bucket > 0 AND status <> 'cancelled' GROUP BY workflow, status, bucket;
+
+-- name: ended_in_span
+SELECT key, queue, ended_at, ended_at - started_at FROM runs
+WHERE workflow = ? AND status = ? AND ended_at >= ? AND ended_at < ? AND /* indexed */ (parent IS NULL)
+ORDER BY ended_at DESC LIMIT ?;
+
+-- name: count_in_span
+SELECT count(*) FROM runs WHERE workflow = ? AND status = ? AND ended_at >= ? AND ended_at < ? AND parent IS NULL;
+
+-- name: newest_of_workflow
+SELECT key, queue, ended_at, ended_at - started_at, status, parent, created_at FROM runs
+WHERE workflow = ? AND key < ? ORDER BY key DESC LIMIT ?;
+
+-- The steps among the first and the last events of a run.
+-- name: step_lengths
+SELECT name, at, at - started_at FROM (
+  SELECT type, name, at, started_at FROM journal WHERE run = ?1 AND number <= 100
+  UNION ALL SELECT * FROM (
+    SELECT type, name, at, started_at FROM journal WHERE run = ?1 AND number > 100 ORDER BY number DESC LIMIT 100
+  ) AS newest
+) AS ends WHERE type IN ('step.completed', 'step.failed') AND started_at IS NOT NULL;

@@ -1,0 +1,92 @@
+"""How the runs of each workflow and queue are doing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from osprotocol.protocol._pauses import PauseInfo
+from osprotocol.protocol._wire import Instant, Wire
+from osprotocol.protocol.snapshot import Retrying
+
+_BACKLOG_RUNS = 100
+_BACKLOG_MS = 30_000
+
+
+class Retries(Wire):
+    """The runs that are retrying.
+
+    Attributes:
+        since: the first failure among them.
+        longest_ms: the longest time for which one has been failing, up to the start of a try that is due.
+        next_at: when the first of them tries again.
+        run_id: the run that failed last.
+        last: its failure.
+    """
+
+    runs: int
+    since: Instant
+    longest_ms: int
+    next_at: Instant
+    run_id: str
+    last: Retrying
+
+
+class Stopped(Wire):
+    """The runs that have stopped for attention, for example after a deploy.
+
+    Attributes:
+        since: when the first of them stopped.
+        run_id: the run that stopped last.
+        reason: why it did.
+    """
+
+    runs: int
+    since: Instant
+    run_id: str
+    reason: str
+
+
+class QueueHealth(Wire):
+    """The runs of one workflow in one queue.
+
+    Attributes:
+        workflow: empty for a paused queue without any.
+        ready: runs that wait only for a worker, including due timers and schedules, and those of a dead worker.
+        oldest_wait_ms: how long the oldest of these has waited.
+        limited: runs that wait for a slot under a limit.
+        executing: runs that a worker holds.
+        pauses: of the workflow and of the queue. Their runs count as ready.
+        workers: ids of the workers that take these runs.
+        unserved: pending and in-progress runs that no running worker can execute.
+        is_queue_unserved: the reason for that is the queue, and not an unknown workflow.
+        completed_last_hour: runs that completed in the last hour.
+        failed_last_hour: runs that failed in the last hour.
+        median_ms: median time from start to end of the newest runs that completed in the last hour.
+    """
+
+    workflow: str
+    queue: str
+    ready: int = 0
+    oldest_wait_ms: int = 0
+    limited: int = 0
+    executing: int = 0
+    retrying: Retries | None = None
+    stopped: Stopped | None = None
+    pauses: tuple[PauseInfo, ...] = ()
+    workers: tuple[str, ...] = ()
+    unserved: int = 0
+    is_queue_unserved: bool = False
+    completed_last_hour: int = 0
+    failed_last_hour: int = 0
+    median_ms: int | None = None
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether its workers fall behind: many runs are ready, or one has been for a while."""
+        is_long = self.ready >= _BACKLOG_RUNS or self.oldest_wait_ms >= _BACKLOG_MS
+        return is_long and self.ready > self.unserved and not self.pauses
+
+
+def pauses_in(queues: Iterable[QueueHealth]) -> list[PauseInfo]:
+    """Return each pause that holds any of them, once."""
+    return list(dict.fromkeys(pause for one in queues for pause in one.pauses))
