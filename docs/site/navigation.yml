@@ -42,6 +42,7 @@
     - workers.md
     - SQLite and PostgreSQL: engines.md
     - retention.md
+    - on-call.md
     - monitoring.md
     - pausing.md
     - logging.md

@@ -14,7 +14,13 @@ from tests.served import Served
 
 RULES = {rule["alert"]: rule for rule in yaml.safe_load((DEPLOY / "alerts.yml").read_text())["groups"][0]["rules"]}
 MINUTES = 30
+LANE = '{workflow="pay",queue="default"}'
 HEALTHY = {
+    f"osp_queue_paused{LANE}": "0",
+    f"osp_queue_oldest_seconds{LANE}": "2",
+    'osp_runs_retrying{workflow="pay"}': "2",
+    'osp_retrying_oldest_seconds{workflow="pay"}': "20",
+    'osp_runs_stopped{workflow="pay"}': "0",
     "up{}": "1",
     "osp_problems{}": "0",
     'osp_ready_oldest_seconds{workflow="pay"}': "2",
@@ -28,7 +34,9 @@ HEALTHY = {
     'osp_webhook_oldest_wait_seconds{webhook="crm"}': "5",
     'osp_notification_tries_total{channel="mail",outcome="failed"}': "1",
 }
-WAITING = {'osp_ready_oldest_seconds{workflow="pay"}': "0+60"}
+WAITING = {'osp_ready_oldest_seconds{workflow="pay"}': "0+60", f"osp_queue_oldest_seconds{LANE}": "0+60"}
+RETRYING = {'osp_retrying_oldest_seconds{workflow="pay"}': "0+60"}
+PAUSED = {f"osp_queue_paused{LANE}": "1"}
 WORKER = {"worker": "w", "name": "host"}
 # What differs from a healthy system, and the labels of the one alert that must fire.
 TROUBLE = {
@@ -36,6 +44,12 @@ TROUBLE = {
     "OspDatabaseRejectsChanges": ({"osp_problems{}": "1"}, {}),
     "OspNoWorker": (WAITING | {'osp_workers{workflow="pay"}': "0"}, {"workflow": "pay"}),
     "OspBacklog": (WAITING, {"workflow": "pay"}),
+    "OspRunsRetrying": (RETRYING, {"workflow": "pay"}),
+    "OspRunsStopped": ({'osp_runs_stopped{workflow="pay"}': "1"}, {"workflow": "pay"}),
+    "OspStillPaused": (
+        PAUSED | {f"osp_queue_oldest_seconds{LANE}": "7200+60"},
+        {"workflow": "pay", "queue": "default"},
+    ),
     "OspWorkerBlocked": ({'osp_worker_blocked_seconds{worker="w",name="host"}': "0+60"}, WORKER),
     "OspAbandonedThreads": ({'osp_worker_abandoned_threads{worker="w",name="host"}': "100+1"}, WORKER),
     "OspScheduleFailing": ({'osp_schedule_failing{schedule="nightly"}': "1"}, {"schedule": "nightly"}),
@@ -80,6 +94,19 @@ def test_a_healthy_system_raises_no_alert(tmp_path):
 def test_no_worker_is_no_alert_while_nothing_waits(tmp_path):
     scaled_to_zero = {'osp_workers{workflow="pay"}': "0", 'osp_ready_oldest_seconds{workflow="pay"}': "0"}
     expect(tmp_path, scaled_to_zero, None, {})
+
+
+def test_a_pause_silences_the_alerts_about_its_runs(tmp_path):
+    expect(tmp_path, WAITING | RETRYING | PAUSED, None, {})
+
+
+def test_a_pause_does_not_hide_the_backlog_of_another_queue(tmp_path):
+    other = {name.replace("default", "big"): values for name, values in (WAITING | PAUSED).items()}
+    expect(tmp_path, WAITING | other, "OspBacklog", {"workflow": "pay"})
+
+
+def test_many_runs_that_each_retry_briefly_raise_the_alert(tmp_path):
+    expect(tmp_path, {'osp_runs_retrying{workflow="pay"}': "200"}, "OspRunsRetrying", {"workflow": "pay"})
 
 
 @pytest.mark.parametrize("alert", RULES)

@@ -10,6 +10,14 @@ from osprotocol import Context, Limit, step, workflow
 from tests.served import Served
 
 MINUTE = timedelta(minutes=1)
+ZEROS = dict.fromkeys(
+    (
+        *("runs_ready", "runs_executing", "ready_oldest_seconds", "workers", "runs_retrying", "runs_stopped"),
+        *("retrying_oldest_seconds", *(f"run_duration_seconds_{one}" for one in ("bucket", "count", "sum"))),
+        *(f"queue_{one}" for one in ("ready", "executing", "oldest_seconds", "workers", "paused")),
+    ),
+    0,
+)
 
 
 @workflow(name="scaled")
@@ -31,7 +39,8 @@ async def ready_runs_are_counted_without_any_worker(client):
     await scaled.start()
     await client.clock.advance(MINUTE)
     await scaled.start()
-    assert await gauges(client) == {"runs_ready": 2, "runs_executing": 0, "ready_oldest_seconds": 60, "workers": 0}
+    expected = {"runs_ready": 2, "ready_oldest_seconds": 60, "queue_ready": 2, "queue_oldest_seconds": 60}
+    assert await gauges(client) == ZEROS | expected
 
 
 async def future_paused_and_limited_runs_are_not_ready(client):

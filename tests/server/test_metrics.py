@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import Context, Limit, connect, step, testing, workflow
 from osprotocol.server import metrics
-from tests.server.backlog import FACTS, MINUTE, gauges, scaled, the_last_worker_dies
+from tests.server.backlog import FACTS, MINUTE, ZEROS, gauges, scaled, the_last_worker_dies
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +40,7 @@ async def test_a_sleeping_run_needs_no_worker():
     async with testing.connect(autojump=False, always_park=True) as client:
         await scaled.start(3_600)
         await client.clock.settle()
-        assert await gauges(client) == {"runs_ready": 0, "runs_executing": 0, "ready_oldest_seconds": 0, "workers": 1}
+        assert await gauges(client) == ZEROS | {"workers": 1, "queue_workers": 1}
 
 
 async def test_a_full_worker_has_executing_and_ready_runs(tmp_path):

@@ -29,7 +29,12 @@ from tests.store.stores import commit, insert_old, open_store, starting
 
 # What may look at every row, and why that is fine.
 ALLOWED_SCANS = {
-    "count_by_chosen_queue": "only the index of unfinished runs, as count_runs",
+    "unfinished_groups": "only the index of unfinished runs, as count_runs",
+    "retrying_runs": "likewise",
+    "open_attention": "only the index of open attention requests",
+    "ended_workflows": "a row for each workflow, status and bucket",
+    "duration_buckets": "likewise",
+    "step_lengths": "only its own subquery, from an index and with a limit",
     "attention_below": "only the index of open attention requests, which is short",
     "orphans": "only the index of what is owned, which is short",
     "living_workers": "a table of processes, cleaned at each join",
@@ -64,7 +69,6 @@ ALLOWED_SCANS = {
     "whole_audit_texts": "likewise",
     "troubled_schedules": "all schedules, while somebody subscribes to problems",
     "forget_orphaned_deliveries": "what webhooks have yet to get or have given up, once for each prune",
-    "ready_by_workflow": "only the index of ready runs, when metrics are asked for",
     "closed_between": "for an export, in a thread",
     "code_of_workers": "a table of processes, when workers come or go",
     "schedules_set_by": "all schedules, when workers come or go",

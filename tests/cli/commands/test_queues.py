@@ -69,3 +69,16 @@ def test_a_detached_run_waits_for_the_queue_that_it_was_given(osp: Osp) -> None:
 
 def test_osp_run_executes_its_run_in_an_undeclared_queue(osp: Osp) -> None:
     assert "video 1" in osp("run", "shop.py:transcode", "1", "--queue", "big").out
+
+
+def test_a_retry_shows_in_every_command_and_its_delay_can_be_skipped(osp: Osp, folder) -> None:
+    code = "import osprotocol as o\n@o.task(retry=o.Retry(1, delay_ms=3_600_000))\ndef sync(): raise OSError('down')"
+    (folder / "crm.py").write_text(code)
+    run = osp("run", "crm.py:sync", "--detach").out.strip()
+    with OnTerminal(folder, "worker", "crm.py") as worker:
+        worker.expect("failed: OSError: down; next try at")
+        for words in (["queues"], ["doctor"], ["list"], ["show", run]):
+            said = osp(*words)
+            assert ("OSError: down" in said.out + said.err, "next try" in (said.out + said.err).lower()) == (True, True)
+        assert osp("retry", "--now", "-w", "sync").out == f"{run} tries again now\n"
+        worker.expect("of workflow 'sync' failed")
