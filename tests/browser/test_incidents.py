@@ -6,6 +6,7 @@ from contextlib import closing
 
 import apsw
 import pytest
+from axe_playwright_python.base import AXE_SCRIPT
 from playwright.async_api import expect
 
 from osprotocol import Context, connect, step, task, workflow
@@ -21,9 +22,10 @@ def viewport(request):
 
 
 async def check_look(page, picture):
-    assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
-    assert await violations(page) == []
     await page.screenshot(path=picture, full_page=True)
+    assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    await page.evaluate(AXE_SCRIPT)
+    assert await violations(page) == []
 
 
 async def stop_by_a_deploy(desk):
@@ -79,6 +81,9 @@ async def test_incidents_show_on_today_and_end_from_there(idle_desk, viewport, t
         await retrying.get_by_role("link", name="CRM is down").click()
         await expect(page.locator("tbody tr", has_text=re.compile("next try in.*CRM is down"))).to_have_count(3)
         await page.screenshot(path=tmp_path / "list.png")
+        await page.goto("/workflows")
+        await expect(page.locator("tr", has_text="export_report")).to_contain_text("queue exports paused")
+        await page.screenshot(path=tmp_path / "workflows.png")
         await page.goto(f"/runs/{ids[0]}")
         await expect(page.get_by_role("main")).to_contain_text(re.compile("Retrying, next try in.*CRM is down", re.S))
         await page.screenshot(path=tmp_path / "run.png")

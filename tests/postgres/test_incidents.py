@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from osprotocol._postgres.queries import QUERIES
-from osprotocol._postgres.reader import Reader
+from osprotocol._postgres.reader import PostgresReader
 from tests.postgres.harness import connect_shared, new_schema
 from tests.server.incidents import FACTS, check_pages_do_not_read_history
 from tests.server.security.world import world
@@ -26,7 +26,7 @@ def rows_read(plan):
 @pytest.mark.parametrize("runs", [1_000, pytest.param(100_000, marks=pytest.mark.long)])
 async def test_pages_do_not_read_history(server, monkeypatch, runs):
     """Counted in rows of tables and indexes."""
-    reads, schema, query = [], new_schema(), Reader._query
+    reads, schema, query = [], new_schema(), PostgresReader._query
 
     def explained(self, name, arguments):
         if "FROM runs" in (sql := QUERIES.get(name, name)) or "step.completed" in sql:
@@ -38,6 +38,6 @@ async def test_pages_do_not_read_history(server, monkeypatch, runs):
         with psycopg.connect(server.url) as owner:
             owner.execute(f"SET search_path = {schema}; {sql} ANALYZE runs, journal")
 
-    monkeypatch.setattr(Reader, "_query", explained)
+    monkeypatch.setattr(PostgresReader, "_query", explained)
     async with world(given=connect_shared(f"{server.url}?schema={schema}")) as made:
         await check_pages_do_not_read_history(made, execute, reads, runs)

@@ -114,8 +114,8 @@ INSERT INTO runs (
   at - took - 900000, at, at, 'none', '{{}}', '{{}}', '', 2, 1, 1, 1{", 0" * 14} FROM past ORDER BY k;
 {runs}
 INSERT INTO journal (id, run, number, at, type, name, started_at, checksum)
-SELECT -2 * n, k, 1, at, 'step.completed', 'render', at - 900000, 0 FROM past
-UNION ALL SELECT 1 - 2 * n, k, 2, at, 'step.completed', 'charge', at - took, 0 FROM past;
+SELECT 1 - 2 * n, k, 1, at, 'step.completed', 'render', at - 900000, 0 FROM past
+UNION ALL SELECT 2 - 2 * n, k, 2, at, 'step.completed', 'charge', at - took, 0 FROM past;
 """
 
 

@@ -7,11 +7,16 @@ import apsw
 import pytest
 
 from osprotocol import Context, Retry, testing, workflow
-from osprotocol._sqlite.reader import Reader
+from osprotocol._sqlite.reader import SqliteReader
 from tests.server.incidents import FACTS, HOURLY, check_pages_do_not_read_history, crm_sync, get, lanes
-from tests.server.security.world import breaking, world
+from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
+
+
+@workflow(name="brittle")
+async def brittle(ctx: Context, text: str) -> None:
+    raise ValueError(text)
 
 
 @pytest.mark.parametrize("fact", FACTS)
@@ -41,7 +46,7 @@ async def test_a_viewer_sees_the_error_without_its_secret_and_without_buttons():
 async def test_a_limited_user_sees_neither_other_workflows_nor_the_error_of_their_child_run():
     @workflow(name="outer", retry=HOURLY)
     async def outer(ctx: Context) -> None:
-        await ctx.run(breaking, "classified")
+        await ctx.run(brittle, "classified")
 
     async with world() as made:
         await made.add_token("limited", "operator", "operator", workflows=["outer"])
@@ -49,7 +54,7 @@ async def test_a_limited_user_sees_neither_other_workflows_nor_the_error_of_thei
         await crm_sync.start()
         text = await shown_to(made, "limited", await outer.start())
         assert "1 run is retrying" in text
-        assert [word for word in ("classified", "breaking", "crm_sync", "CRM", "unlisted") if word in text] == []
+        assert [word for word in ("classified", "brittle", "crm_sync", "CRM", "unlisted") if word in text] == []
         async with made.http("limited") as http:
             assert (await http.get("/workflows/crm_sync")).is_client_error
 
@@ -74,9 +79,9 @@ async def test_a_failure_is_not_shown_after_an_older_worker_has_claimed_the_run(
 async def test_each_failed_try_is_logged_once_without_secrets(caplog):
     async with testing.connect(always_park=True):
         await (await crm_sync.start("password=hunter2hunter2")).wait()
-        await (await breaking.with_options(retry=Retry(2)).start("it")).wait()
+        await (await brittle.with_options(retry=Retry(2)).start("it")).wait()
     tries = [one for one in caplog.records if "next try at" in one.getMessage() and one.levelno == logging.WARNING]
-    assert [one.workflow for one in tries] == ["crm_sync"] * 5 + ["breaking"] * 2
+    assert [one.workflow for one in tries] == ["crm_sync"] * 5 + ["brittle"] * 2
     assert "hunter2" not in "".join(one.getMessage() for one in tries)
 
 
@@ -87,13 +92,13 @@ async def test_pages_do_not_read_history(tmp_path, monkeypatch, runs):
 
     def counted(read):
         def run(self, *arguments):
-            self.reader.set_progress_handler(lambda: reads.append(1), 1, id="counted")
+            self.reader.set_progress_handler(lambda: bool(reads.append(1)), 1, id="counted")
             return read(self, *arguments)
 
         return run
 
     for name in ("rows", "rows_for_display"):
-        monkeypatch.setattr(Reader, name, counted(getattr(Reader, name)))
+        monkeypatch.setattr(SqliteReader, name, counted(getattr(SqliteReader, name)))
     async with world(path=tmp_path / "runs.db") as made:
         with closing(apsw.Connection(str(tmp_path / "runs.db"))) as database:
             database.set_busy_timeout(60_000)

@@ -30,6 +30,7 @@ from tests.store.stores import commit, insert_old, open_store, starting
 # What may look at every row, and why that is fine.
 ALLOWED_SCANS = {
     "unfinished_groups": "only the index of unfinished runs, as count_runs",
+    "count_by_chosen_queue": "likewise",
     "retrying_runs": "likewise",
     "open_attention": "only the index of open attention requests",
     "ended_workflows": "a row for each workflow, status and bucket",

@@ -63,6 +63,11 @@ ORDER BY {lane}, deaths, {place} LIMIT 1;
 -- name: count_ready
 SELECT count(*) FROM runs WHERE {place} IS NOT NULL AND {lane} = ?;
 
+-- The runs that need a worker of the queue that their start chose.
+-- name: count_by_chosen_queue
+SELECT workflow || '', queue, count(*) FROM runs
+WHERE /* indexed */ (ended_at IS NULL) AND queue IS NOT NULL AND status <> 'awaiting' GROUP BY 1, 2;
+
 -- name: due_runs
 SELECT key FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
 
