@@ -109,7 +109,8 @@ INSERT INTO runs (
   key, id, seed, workflow, status, error, created_at, started_at, updated_at, ended_at, cancel, policy, labels,
   input_digest, event, format, attempt, epoch, executing, wake, active_us, timed_out, paused_us, judged, deaths, depth,
   children_moving, children_waiting, open_requests, progress_current, progress_total, head_start
-) SELECT k, 'past' || k, k, 'billing', CASE WHEN has_failed THEN 'failed' ELSE 'completed' END,
+) SELECT k, 'past' || k, k, CASE WHEN n = {last} THEN 'dormant' ELSE 'billing' END,
+  CASE WHEN has_failed THEN 'failed' ELSE 'completed' END,
   CASE WHEN has_failed THEN '{{"type":"ValueError","message":"card declined"}}' END, at - took - 900000,
   at - took - 900000, at, at, 'none', '{{}}', '{{}}', '', 2, 1, 1, 1{", 0" * 14} FROM past ORDER BY k;
 {runs}
