@@ -19,6 +19,7 @@ ADAPTERS = (
     "osprotocol.agents.langchain.durable_model",
     "osprotocol.agents.langgraph.run_graph",
     "osprotocol.agents.openai.run_agent",
+    "osprotocol.agents.openai.run_streamed",
     "osprotocol.agents.claude.run_claude",
 )
 _RESULTS = (

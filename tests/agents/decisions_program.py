@@ -41,6 +41,7 @@ class Code:
     policy: dict | None = field(default_factory=lambda: {"look_up": Allow(), "refund": ASK})
     model: str = "first"
     has_refund: bool = True
+    options: dict = field(default_factory=dict)
 
     @property
     def tools(self):
@@ -86,11 +87,11 @@ async def with_consent(ctx):
 
 async def with_openai(ctx):
     agent = agents.Agent("clerk", model=code.model, tools=[*map(agents.function_tool, code.tools)])
-    return (await run_agent(ctx, agent, "Go.", policy=code.policy)).to_input_list()[-2]["output"]
+    return (await run_agent(ctx, agent, "Go.", policy=code.policy, **code.options)).to_input_list()[-2]["output"]
 
 
 async def with_pydantic_ai(ctx):
-    durable = for_pydantic_ai.Durable(code.policy)
+    durable = for_pydantic_ai.Durable(code.policy, **code.options)
     async with pydantic_ai.Agent(
         f"openai:{code.model}", name="clerk", tools=code.tools, capabilities=[durable]
     ) as agent:
@@ -98,7 +99,9 @@ async def with_pydantic_ai(ctx):
 
 
 async def with_langchain(ctx):
-    agent = create_agent(ChatOpenAI(model=code.model), code.tools, middleware=[for_langchain.Durable(code.policy)])
+    agent = create_agent(
+        ChatOpenAI(model=code.model), code.tools, middleware=[for_langchain.Durable(code.policy, **code.options)]
+    )
     return (await ctx.host(agent.ainvoke({"messages": ["Go."]})))["messages"][-2].text
 
 
@@ -119,7 +122,9 @@ async def with_langgraph(ctx):
     graph = StateGraph(MessagesState).add_node(model).add_node("tools", ToolNode(code.tools, awrap_tool_call=review))
     graph.add_edge(START, "model").add_conditional_edges("model", tools_condition).add_edge("tools", "model")
     try:
-        state = await run_graph(ctx, graph.compile(), {"messages": ["In turn."]}, approvers=["ann"], timeout=DEADLINE_S)
+        state = await run_graph(
+            ctx, graph.compile(), {"messages": ["In turn."]}, approvers=["ann"], timeout=DEADLINE_S, **code.options
+        )
     except InputExpiredError:
         return await ctx.step(tell, "Nobody approved the call in time.")
     return state["messages"][-2].text
@@ -142,7 +147,7 @@ async def with_claude(ctx):
         env={"CLAUDE_CONFIG_DIR": f"{os.getcwd()}/config"},
     )
     policy = code.policy and {"mcp__shop__" * (name != "*") + name: rule for name, rule in code.policy.items()}
-    return (await run_claude(ctx, "In turn.", options, policy=policy)).result
+    return (await run_claude(ctx, "In turn.", options, policy=policy, **code.options)).result
 
 
 ADAPTERS = {

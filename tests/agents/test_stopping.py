@@ -40,10 +40,18 @@ def with_langgraph(tools):
     return lambda ctx, text: langgraph.run_graph(ctx, graph, {"messages": [("user", text)]}, THREAD)
 
 
-def with_openai(tools):
+def with_openai(tools, run=openai.run_agent):
     tools = [agents.function_tool(one, needs_approval=one.__name__ == "send") for one in tools]
     agent, session = agents.Agent("clerk", model="gpt-4.1", tools=tools), agents.SQLiteSession("chat")
-    return lambda ctx, text: openai.run_agent(ctx, agent, text, session=session)
+    return lambda ctx, text: run(ctx, agent, text, session=session)
+
+
+def with_openai_streamed(tools):
+    async def read(*args, **options):
+        async for _ in openai.run_streamed(*args, **options).stream_events():
+            pass
+
+    return with_openai(tools, lambda ctx, *args, **options: ctx.host(read(ctx, *args, **options)))
 
 
 def with_pydantic_ai(tools):
@@ -59,7 +67,7 @@ def with_pydantic_ai(tools):
     return lambda ctx, text: ctx.host(turn(text))
 
 
-ASKING = [with_langchain, with_deep_agents, with_openai, with_pydantic_ai]
+ASKING = [with_langchain, with_deep_agents, with_openai, with_openai_streamed, with_pydantic_ai]
 
 
 class Chat:

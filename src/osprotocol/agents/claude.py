@@ -21,6 +21,8 @@ from claude_agent_sdk import (
     ResultMessage,
     SessionStore,
     StreamEvent,
+    ToolResultBlock,
+    ToolUseBlock,
     create_sdk_mcp_server,
     query,
     tool,
@@ -32,6 +34,7 @@ from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, sess
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, edit_notice, outcome_of
 from osprotocol.agents._hosted import about, as_step
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._streaming import EVENTS, Stream, send_call, send_result
 from osprotocol.agents._verdicts import Verdict
 from osprotocol.agents.consent import ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
@@ -56,6 +59,7 @@ async def run_claude(
     policy: Policy | None = None,
     at_most_once: bool = True,
     on_message: Callable[[Message], Awaitable[None] | None] | None = None,
+    stream: Stream = False,
 ) -> ResultMessage:
     """Run a Claude Agent SDK session in a workflow, and return its result.
 
@@ -71,6 +75,7 @@ async def run_claude(
         at_most_once: if the process dies during a step, a person decides whether the step runs again. With False, it
             runs again automatically, which repeats the tool calls that it had already made.
         on_message: called with each message of the session, in the step.
+        stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
 
     Survives a crash: the conversation up to the last completed step, what the session's tools and hooks changed in the
     workflow's variables, and each approval decision.
@@ -89,7 +94,7 @@ async def run_claude(
     told: Any = {"prompt": prompt}
     failure: Exception | None = None
     while True:
-        session = _Session(options, policy, on_message, prompt, past, decided)
+        session = _Session(options, policy, on_message, prompt, past, decided, stream)
         with variables.restored():
             part: _Part = await as_step(
                 "claude",
@@ -185,7 +190,9 @@ class _Session:
         prompt: str,
         past: list[_Part],
         decided: dict[str, Outcome],
+        stream: Stream = False,
     ) -> None:
+        self._stream = stream
         self._given, self._policy, self._on_message, self._past = options, policy, on_message, past
         self._prompt: str | AsyncIterator[Any] = _nothing() if past else prompt
         if past and past[-1].has_failed:
@@ -193,6 +200,7 @@ class _Session:
         self.postponed_failure: Exception | None = None
         self._files = _Files(past)
         self._held = past[-1].result.deferred_tool_use if past else None
+        self._tool_by_call = {} if self._held is None else {self._held.id: self._held.name}
         self._decided = decided
         self._resumed: set[tuple[str, str | None]] = set()
         self._deferred: set[str | None] = set()
@@ -206,7 +214,8 @@ class _Session:
             options,
             hooks=self._hooks(),
             session_store=options.session_store or (self._files if is_portable else None),
-            include_partial_messages=options.include_partial_messages or bool(policy is not None and options.max_turns),
+            include_partial_messages=options.include_partial_messages
+            or bool(stream or (policy is not None and options.max_turns)),
         )
         if past:
             changes: dict[str, Any] = dict.fromkeys(("session_id", "resume_session_at", "resume_drops_turn"))
@@ -281,6 +290,8 @@ class _Session:
         async with aclosing(cast(Any, query(prompt=self._prompt, options=self._options))) as messages:
             async for message in messages:
                 turns.note(message)
+                if self._stream:
+                    self._send(message)
                 if isinstance(message, ResultMessage):
                     results.append(message)
                 if self._on_message is None:
@@ -288,6 +299,17 @@ class _Session:
                 is_wanted = self._given.include_partial_messages or not isinstance(message, StreamEvent)
                 if is_wanted and inspect.isawaitable(waiting := self._on_message(message)):
                     await waiting
+
+    def _send(self, message: Message) -> None:
+        if isinstance(message, StreamEvent) and (delta := message.event.get("delta", {})).get("type") == "text_delta":
+            current_step().send(delta["text"])
+        for block in getattr(message, "content", ()) if self._stream == EVENTS else ():
+            if isinstance(block, ToolUseBlock):
+                self._tool_by_call[block.id] = block.name
+                send_call(current_step(), block.id, block.name, block.input)
+            elif isinstance(block, ToolResultBlock):
+                id = block.tool_use_id
+                send_result(current_step(), id, self._tool_by_call.get(id, ""), block.content)
 
     def _decision(self, hook: str, call: Any, tool_use_id: str | None) -> Outcome | None:
         """What people said, if a hook is asked about the deferred call. A later call may have the same id."""

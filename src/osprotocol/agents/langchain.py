@@ -38,6 +38,7 @@ from osprotocol.agents._langchain.model import content_of, durable_model, refuse
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._langgraph.stopping import note_result
+from osprotocol.agents._streaming import EVENTS, Stream, open_calls
 from osprotocol.agents._verdicts import History, Verdict, may_have_verdicts
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError
@@ -60,7 +61,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
         agents: names of tools that run an agent with `Durable`. That agent's calls become separate steps.
             Default: ``task``, the tool of Deep Agents.
-        stream: whether to stream the model's text to `Execution.parts`.
+        stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
 
     Survives a crash: each model response, each tool result and each approval decision.
     """
@@ -72,7 +73,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         model: StepSettings | None = None,
         tools: Mapping[str, StepSettings] | None = None,
         agents: Collection[str] = ("task",),
-        stream: bool = False,
+        stream: Stream = False,
     ) -> None:
         super().__init__()
         self._policy = policy
@@ -91,10 +92,13 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
     ) -> ModelResponse[Any]:
         if workflow_context() is None:
-            return await handler(request.override(model=with_steps(request.model, self._streams, self._model_settings)))
-        # Only the answer of the model is stored: what the agent and other middleware make of it, they make again.
-        model = durable_model(request.model, stream=self._streams, **self._model_settings)
-        return await handler(request.override(model=model))
+            model = with_steps(request.model, self._streams, self._model_settings)
+        else:  # only the answer is stored: what the agent and other middleware make of it, they make again
+            model = durable_model(request.model, stream=self._streams, **self._model_settings)
+        response = await handler(request.override(model=model))
+        for message in response.result if self._streams == EVENTS else ():
+            open_calls().update((call["id"], call["name"]) for call in getattr(message, "tool_calls", ()))
+        return response
 
     def wrap_tool_call(self, request: ToolCallRequest, handler: Callable[[ToolCallRequest], Result]) -> Result:
         refuse_sync("agent.invoke")

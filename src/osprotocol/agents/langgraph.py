@@ -26,6 +26,7 @@ from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun
 from osprotocol.agents._langgraph.stopping import save_stopped
 from osprotocol.agents._langgraph.threads import Thread
+from osprotocol.agents._streaming import Stream
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
 
@@ -41,6 +42,7 @@ async def run_graph(
     at_most_once: Collection[str] = (),
     approvers: Sequence[str] = (),
     timeout: float | timedelta | None = None,
+    stream: Stream = False,
     **options: Any,
 ) -> Any:
     """Run a graph in a workflow, and return its output. Use it there instead of ``graph.ainvoke(input, config)``.
@@ -59,6 +61,7 @@ async def run_graph(
             may answer requests.
         timeout: seconds, or a timedelta, until each of these requests expires. An expired approval counts as rejected.
             Default: never.
+        stream: True sends the models' text as parts. ``"events"`` also sends tool calls and their results.
         **options: as for ``ainvoke``, for example `context`. The only `stream_mode` is ``values``.
 
     Survives a crash: the result of each node, each routing decision, and each answer from a person.
@@ -72,10 +75,10 @@ async def run_graph(
     if not isinstance(graph, Pregel):
         raise InvalidOptionError("run_graph.graph", f"must be a compiled graph, not {graph!r:.60}; call compile()")
     if options.get("stream_mode", "values") != "values":
-        problem = "must be 'values', since a replayed node streams nothing; use current_step().send in nodes"
+        problem = "must be 'values', since a replayed node streams nothing; use stream=, or current_step().send"
         raise InvalidOptionError("run_graph.stream_mode", problem)
     rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
-    run = GraphRun(frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once))
+    run = GraphRun(frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once), stream)
     rewriter = Rewriter(run)
     durable = rewriter.graph(graph)
     if (unknown := run.at_most_once - rewriter.names) and not rewriter.has_entrypoint:

@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from functools import partial
+from typing import Any, TypeVar, cast
 
 from osprotocol._extras import require_extra
 
 require_extra("openai-agents", "osprotocol.agents.openai")
 
-from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, UserError, gen_trace_id
+from agents import Agent, RunConfig, Runner, RunResult, RunResultStreaming, TResponseInputItem, UserError, gen_trace_id
 
 from osprotocol.agents._decisions import ALLOW_ALL
-from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of
+from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of, workflow_context
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai import models, runner, tools
 from osprotocol.agents._openai.scope import Options, Scope, scope
 from osprotocol.agents._openai.sessions import problem_of, save_stopped
+from osprotocol.agents._openai.streamed import StreamedRun
+from osprotocol.agents._streaming import EVENTS, Stream
 from osprotocol.agents.policy import Policy
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
@@ -38,7 +41,7 @@ async def run_agent(
     policy: Policy | None = None,
     model: StepSettings | None = None,
     tools: Mapping[str, StepSettings] | None = None,
-    stream: bool = False,
+    stream: Stream = False,
     **options: Any,
 ) -> RunResult:
     """Run an agent in a workflow. Use it there instead of ``Runner.run(agent, input)``.
@@ -54,7 +57,7 @@ async def run_agent(
             ``needs_approval``, and other tools are allowed. Only a rule that names such a tool lifts its approval.
         model: `retry`, `timeout` and `at_most_once` for the models' steps, as a dict.
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
-        stream: whether to stream the models' text to `Execution.parts`.
+        stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
         **options: as for `Runner.run`.
 
     Survives a crash: each model response, each tool result with its changes to `context`, each session read and write,
@@ -63,6 +66,45 @@ async def run_agent(
     Raises:
         InvalidOptionError: a session or a tool cannot be made durable.
     """
+    return await _run(ctx, agent, input, policy, model, tools, stream, options, Runner.run)
+
+
+def run_streamed(
+    ctx: Context,
+    agent: Agent[T],
+    input: str | list[TResponseInputItem],
+    *,
+    policy: Policy | None = None,
+    model: StepSettings | None = None,
+    tools: Mapping[str, StepSettings] | None = None,
+    stream: Stream = EVENTS,
+    **options: Any,
+) -> RunResultStreaming:
+    """Use this instead of ``Runner.run_streamed(agent, input)``, in a function that `ctx.host` runs.
+
+    It takes the arguments of `run_agent`, and the same survives a crash. The agent starts when you read
+    ``stream_events()``, which continues after approvals. A replay yields the same events, so those of a model's
+    response come once it is stored. `Execution.stream` has its text live.
+
+    Raises:
+        WorkflowDefinitionError: the workflow calls it without `ctx.host`.
+    """
+    workflow_context()
+    drive = partial(_run, ctx, agent, input, policy, model, tools, stream, options)
+    return cast("RunResultStreaming", StreamedRun(drive))
+
+
+async def _run(
+    ctx: Context,
+    agent: Agent[T],
+    input: str | list[TResponseInputItem],
+    policy: Policy | None,
+    model: StepSettings | None,
+    tools: Mapping[str, StepSettings] | None,
+    stream: Stream,
+    options: dict[str, Any],
+    run_once: Callable[..., Awaitable[RunResult]],
+) -> RunResult:
     if options.get("session") is not None and (problem := problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
     given = options.pop("run_config", None)
@@ -80,7 +122,7 @@ async def run_agent(
         while True:
             current.expect_runner()
             try:
-                result = await Runner.run(agent, state, run_config=traced, **options)
+                result = await run_once(agent, state, run_config=traced, **options)
             except UserError:
                 current.options.raise_rejection()
                 raise

@@ -51,6 +51,7 @@ from osprotocol.agents._pydantic_ai.outputs import kind_in
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, mark_unknown_outcomes, run_of
 from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, leave_function_step
 from osprotocol.agents._pydantic_ai.values import WithTypes
+from osprotocol.agents._streaming import EVENTS, Stream, open_calls
 from osprotocol.agents.policy import Policy
 from osprotocol.context import current_context
 
@@ -67,7 +68,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             requires approval by itself needs one person's approval, unless a rule names the tool.
         model: `retry`, `timeout` and `at_most_once` for the model's steps, as a dict.
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
-        stream: whether to stream the model's text to `Execution.parts`.
+        stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
         models: as in `pydantic_ai.durable_exec.BaseDurabilityCapability`.
         event_stream_handler: as in `BaseDurabilityCapability`. Each tool event becomes a step.
         name: the name of the agent in the names of its steps. Default: the agent's own.
@@ -90,7 +91,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         *,
         model: StepSettings | None = None,
         tools: Mapping[str, StepSettings] | None = None,
-        stream: bool = False,
+        stream: Stream = False,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[AgentDepsT] | None = None,
         name: str | None = None,
@@ -131,6 +132,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         self, ctx: RunContext[AgentDepsT], *, request_context: ModelRequestContext, response: ModelResponse
     ) -> ModelResponse:
         self._approvals.match_journal(ctx, response.tool_calls)
+        if self._streams == EVENTS:
+            open_calls().update((call.tool_call_id, call.tool_name) for call in response.tool_calls)
         return await super().after_model_request(ctx, request_context=request_context, response=response)
 
     def get_default_run_id(self) -> str | None:

@@ -24,7 +24,7 @@ from pydantic import BaseModel
 
 from osprotocol import Retry
 from osprotocol.agents import Allow, Ask, Deny
-from osprotocol.agents.openai import run_agent
+from osprotocol.agents.openai import run_agent, run_streamed
 from tests.agents.suite import Call, Failure, Prompt, Raw, Reject, Run, Suite, call, effect, in_turn
 from tests.agents.suite.scripts import rejection
 
@@ -310,12 +310,52 @@ async def streaming(run):
     return result.to_input_list(), result.context_wrapper.usage
 
 
+async def stream(run, agent, until=None, **options):
+    """The events and the result of `run_streamed`; or of the SDK's, with its loop over approvals."""
+    seen, given = [], "Go."
+    while True:
+        if run.ctx is None:
+            result = Runner.run_streamed(agent, given, **options)
+        else:
+            result = run_streamed(run.ctx, agent, given, model=run.retry, **options)
+        async for event in result.stream_events():
+            is_raw = event.type == "raw_response_event"
+            seen.append(getattr(event.data, "delta", event.data.type) if is_raw else getattr(event, "name", event.type))
+            if seen[-1] == until:
+                result.cancel("after_turn")
+        if not result.interruptions:
+            return seen, result.to_input_list(), result.final_output, result.last_agent.name, result.is_complete
+        given = result.to_state()
+        for item in given.get_interruptions():
+            run.decide(item.name, _arguments(item.arguments))
+            given.approve(item)
+
+
+STREAMED = "`run_streamed`, with approvals, handoffs, sessions, `cancel` and errors"
+
+
+@suite.program(STREAMED, in_turn(["Let me look.", LOOK_UP], PAY, call("transfer_to_expert")))
+async def streamed_runner(run):
+    session = agents.SQLiteSession("chat", "chat.db")
+    first = await run.host(stream(run, clerk(look_up, pay, handoffs=[expert()]), session=session))
+    return first, await run.host(stream(run, clerk(), session=session))
+
+
+@suite.program(STREAMED, in_turn(LOOK_UP, LOOK_UP))
+async def streamed_runner_ends_early(run):
+    stopped = await run.host(stream(run, clerk(look_up), until="tool_called"))
+    try:
+        await run.host(stream(run, clerk(look_up, instructions="Hurry."), max_turns=1))
+    except agents.MaxTurnsExceeded as error:
+        return stopped, str(error)
+
+
 @suite.program("`Runner.run` without `run_agent`", warns="Runner.run and Runner.run_streamed are not durable")
 async def plain_runner(run):
     return (await run.host(Runner.run(clerk(), "Go."))).final_output
 
 
-@suite.program("`Runner.run_streamed`", warns="Runner.run and Runner.run_streamed are not durable")
+@suite.program("`Runner.run_streamed` itself", warns="Runner.run and Runner.run_streamed are not durable")
 async def plain_streamed_runner(run):
     async def kinds():
         return [event.type async for event in Runner.run_streamed(clerk(), "Go.").stream_events()]

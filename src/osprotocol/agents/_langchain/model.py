@@ -10,14 +10,12 @@ from itertools import takewhile
 from typing import Any, TypeVar, Unpack
 from zlib import crc32
 
-from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.language_models import BaseChatModel
 from langchain_core.language_models.chat_models import generate_from_stream
 from langchain_core.messages import AIMessage, AIMessageChunk, BaseMessage, ToolMessage, convert_to_messages
 from langchain_core.outputs import ChatGeneration, ChatGenerationChunk, ChatResult, LLMResult
 from langchain_core.prompt_values import PromptValue
 from langchain_core.runnables import Runnable, RunnableSerializable, ensure_config
-from langchain_core.tracers.context import register_configure_hook
 
 from osprotocol.agents._hosted import (
     StepSettings,
@@ -30,9 +28,10 @@ from osprotocol.agents._hosted import (
 )
 from osprotocol.agents._langchain.events import Events, dump_result, load_result
 from osprotocol.agents._langchain.warnings import STORED
+from osprotocol.agents._langgraph.sending import Sender, sender
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import WithEffects
-from osprotocol.context import CurrentStep
+from osprotocol.agents._streaming import Stream
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
 Model = TypeVar("Model", bound=Runnable[Any, Any])
@@ -42,7 +41,7 @@ _is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", 
 """Whether `agenerate` is called through `agenerate_prompt`. Only those calls were steps in earlier releases."""
 
 
-def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[StepSettings]) -> Model:
+def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[StepSettings]) -> Model:
     """Return a copy of a model whose asynchronous calls are steps in code that `ctx.host` runs.
 
     `Durable` does this for the model of its agent. You need it for models that middleware or your own code calls, for
@@ -51,7 +50,7 @@ def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[Step
     Args:
         model: a chat model, for example from ``init_chat_model(name)``, also with tools, retries or fallbacks. If it is
             already durable, it keeps the options that you omit here.
-        stream: whether to stream the model's text to `Execution.parts`.
+        stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
         **settings: `retry`, `timeout` and `at_most_once` of the steps, as in `@step`.
 
     Survives a crash: each model response.
@@ -66,7 +65,7 @@ def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[Step
     return made
 
 
-def with_steps(part: Any, stream: bool, settings: StepSettings) -> Any:
+def with_steps(part: Any, stream: Stream, settings: StepSettings) -> Any:
     """A copy of a runnable in which all chat models are durable; the same object if it has none."""
     if isinstance(part, BaseChatModel):
         streamed, earlier = part.__dict__.get(_OPTIONS, (False, {}))
@@ -85,7 +84,7 @@ def with_steps(part: Any, stream: bool, settings: StepSettings) -> Any:
     return part
 
 
-def _changed(parts: Iterable[tuple[Any, Any]], stream: bool, settings: StepSettings) -> dict[Any, Any]:
+def _changed(parts: Iterable[tuple[Any, Any]], stream: Stream, settings: StepSettings) -> dict[Any, Any]:
     return {key: made for key, one in parts if (made := with_steps(one, stream, settings)) is not one}
 
 
@@ -230,31 +229,10 @@ def _observed(model: Any) -> Iterator[None]:
     if step is None:
         yield
         return
-    with setting(_sender, _Sender(step) if model.__dict__[_OPTIONS][0] else None), metering(step):
+    stream, outer = model.__dict__[_OPTIONS][0], sender.get()
+    own = Sender(step, stream) if stream else None
+    with setting(sender, outer if outer is not None and outer.is_of_node else own), metering(step):
         yield
-
-
-class _Sender(BaseCallbackHandler):
-    """Sends the text of a model to those who watch the run. With its last two methods, models write piece by piece."""
-
-    run_inline = True
-
-    def __init__(self, step: CurrentStep) -> None:
-        self._step = step
-
-    def on_llm_new_token(self, token: Any, *, chunk: Any = None, **kwargs: Any) -> None:
-        if text := token if chunk is None else chunk.text:
-            self._step.send(text)
-
-    def tap_output_aiter(self, run_id: Any, output: AsyncIterator[Any]) -> AsyncIterator[Any]:
-        return output
-
-    def tap_output_iter(self, run_id: Any, output: Iterator[Any]) -> Iterator[Any]:
-        return output
-
-
-_sender: ContextVar[_Sender | None] = ContextVar("osprotocol_langchain_sender", default=None)
-register_configure_hook(_sender, inheritable=False)
 
 
 @cache

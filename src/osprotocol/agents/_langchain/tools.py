@@ -30,11 +30,13 @@ from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import RUNTIME, SEND, options_of, own_options, own_writes
 from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import Visit
+from osprotocol.agents._langgraph.sending import Sender
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
-from osprotocol.context import Context, current_context
+from osprotocol.agents._streaming import EVENTS, open_calls
+from osprotocol.context import Context, current_context, current_step
 from osprotocol.errors import WorkflowDefinitionError
 
 Result: TypeAlias = ToolMessage | Command[Any]
@@ -111,6 +113,7 @@ class ToolStep(WithEffects):
         while "interrupt" in found:  # uses up the answers that the tool had, and stops where the tool stopped
             interrupt(found["interrupt"], response_schema=found["schema"])
         result: Result = found["result"]
+        open_calls().pop(call["id"], None)
         return result
 
     def dump_error(self, error: Exception) -> Any:
@@ -145,6 +148,8 @@ class ToolStep(WithEffects):
                 answers.check()
             self._interrupt, (asked,) = stop, stop.args[0]
             return {"interrupt": asked.value, "schema": asked.response_schema, **visit.dump()}
+        if (id := self._request.tool_call["id"]) in open_calls():
+            Sender(current_step(), EVENTS).send_results(result, only=id)
         outcome = {"result": _with_id(result), **visit.guard.dump(is_interrupted=False)}
         if errors is not None and errors.last is not None:
             self._handled = errors.last, outcome

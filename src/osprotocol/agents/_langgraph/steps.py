@@ -20,17 +20,19 @@ from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._ids import random_uuid
-from osprotocol.agents._hosted import StepSettings, as_step, warn
+from osprotocol.agents._hosted import StepSettings, as_step, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, RUNTIME, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, with_all_tools
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
+from osprotocol.agents._langgraph.sending import Sender, sender
 from osprotocol.agents._langgraph.state import parts_of_state, with_message_ids, with_state, without_state
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._streaming import Stream
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -70,6 +72,7 @@ class GraphRun:
     """
 
     at_most_once: frozenset[str]
+    stream: Stream = False
     places: dict[str, str] = field(default_factory=dict)
     progress: dict[str, _Progress] = field(default_factory=dict)
     visits: dict[str, Visit] = field(default_factory=dict)
@@ -184,9 +187,11 @@ class NodeStep:
     async def _execute(self) -> dict[str, Any]:
         self._is_replayed, is_finished = False, False
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
+        sending = Sender(current_step(), self._run.stream, parts_of_state(self._state)) if self._run.stream else None
         try:
             with (
                 metering(current_step()),
+                setting(sender, sending),
                 noting_writes(self._effects["writes"]),
                 self._calls.keyed(self._visit),
                 using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
@@ -194,6 +199,8 @@ class NodeStep:
             ):
                 self._visit.guard.unused = answers.unused
                 result = await with_all_tools(self._invoke(self._state, config))
+                if sending is not None:
+                    sending.send_results(result)
         except GraphInterrupt as stop:
             if self._name in self._run.at_most_once:
                 text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import fields
 from typing import Any
 
@@ -16,6 +16,7 @@ from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_rec
 from osprotocol.agents._openai.proxies import Proxy, Substitute, substitute
 from osprotocol.agents._openai.scope import Scope
 from osprotocol.agents._prices import spend
+from osprotocol.agents._streaming import EVENTS, send_call, send_result
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
@@ -70,7 +71,7 @@ class _ModelInSteps(Proxy):
         return await self._step(ask, _Responses())
 
     async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        """For agents as tools with ``on_stream``. The events come when the step has stored them."""
+        """For `run_streamed`, and agents as tools with ``on_stream``. The events come once they are stored."""
         if is_old_journal():
             raise InvalidOptionError("on_stream", "was not possible in the release that began this run")
 
@@ -88,14 +89,26 @@ class _ModelInSteps(Proxy):
         found = await as_step(name, None, ask, codec=codec, settings=settings, raises=(Exception,))
         response = _response_of(found) if isinstance(found, list) else found
         self._scope.response, self._scope.outputs = response.output, {}
+        if self._scope.options.streams == EVENTS:
+            self._scope.open_calls = {id: tool for id, tool, _ in _calls_in(response)}
         return found
 
     async def _events(self, args: Any, kwargs: Any) -> list[Any]:
-        events = []
+        events, step, prompt = [], current_step(), kwargs["input"] if "input" in kwargs else args[1]
+        for id, tool in self._scope.open_calls.items():
+            outputs = [
+                one["output"]
+                for one in prompt
+                if isinstance(one, dict) and one.get("call_id") == id and "output" in one
+            ]
+            if outputs:
+                send_result(step, id, tool, outputs[-1])
         async for event in self._target.stream_response(*args, **kwargs):
             events.append(event)
             if event.type == "response.output_text.delta" and self._scope.options.streams:
-                current_step().send(event.delta)
+                step.send(event.delta)
+        for call in _calls_in(_response_of(events)) if self._scope.options.streams == EVENTS else ():
+            send_call(step, *call)
         return events
 
     def _spend(self, usage: Usage) -> None:
@@ -111,6 +124,14 @@ class _ModelInSteps(Proxy):
             cache_read_tokens=getattr(details, "cached_tokens", None) or 0,
             cache_write_tokens=getattr(details, "cache_write_tokens", None) or 0,
         )
+
+
+def _calls_in(response: ModelResponse) -> Iterator[tuple[str, str, Any]]:
+    """The id, tool and arguments of each call that this process has to make."""
+    for item in map(_dump, response.output):
+        if item.get("call_id") and item["type"].endswith("_call"):
+            arguments = item.get("arguments") or item.get("input") or item.get("action") or item.get("operation")
+            yield item["call_id"], item.get("name") or item["type"].removesuffix("_call"), arguments
 
 
 def _response_of(events: list[Any]) -> ModelResponse:

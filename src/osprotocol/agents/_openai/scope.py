@@ -25,6 +25,7 @@ from osprotocol.agents._hosted import (
     is_recorded,
     step_records,
 )
+from osprotocol.agents._streaming import Stream
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Policy, rule_for
 
@@ -42,7 +43,7 @@ class Options:
     policy: Policy
     model: StepSettings
     tools: Mapping[str, StepSettings]
-    streams: bool
+    streams: Stream
     provider: ModelProvider
     allowed_ids: set[str] = field(default_factory=set)
     rejections: list[Exception] = field(default_factory=list)
@@ -98,6 +99,7 @@ class Scope:
         notices: by the id of an edited call, what the model has yet to be told about it.
         response: the items of the model's latest response.
         outputs: by id, those of its function calls that have ended.
+        open_calls: by id, the tools of the streamed calls whose results no step has sent.
     """
 
     options: Options
@@ -108,6 +110,7 @@ class Scope:
     notices: dict[str, str] = field(default_factory=dict)
     response: list[Any] = field(default_factory=list)
     outputs: dict[str, Any] = field(default_factory=dict)
+    open_calls: dict[str, str] = field(default_factory=dict)
     proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
     _grants: dict[tuple[str, str], Outcome] = field(default_factory=dict)
 

@@ -51,8 +51,9 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.models import dump_usage, load_usage
 from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
+from osprotocol.agents._streaming import send_result
 from osprotocol.codec import StepCodec
-from osprotocol.context import current_context
+from osprotocol.context import current_context, current_step
 from osprotocol.errors import InvalidOptionError
 
 _OUTPUT, _USAGE, _TEXT = "osp:output", "osp:usage", "osp:text"
@@ -122,7 +123,7 @@ class _ToolStep(StepCodec[_Outcome]):
         self.name = scope.step_name(tool, call)
         self.settings = settings_of(scope.options.tools, tool)
         self.report: tuple[Exception, Any] | None = None
-        self._call = call
+        self._call, self._open_calls = call, scope.open_calls
         self._context = context
 
     def records(self) -> list[Recorded]:
@@ -142,13 +143,20 @@ class _ToolStep(StepCodec[_Outcome]):
             finally:
                 context.usage = usage
 
+        async def sent() -> _Outcome:
+            outcome = await measured()
+            if self._call in self._open_calls:
+                send_result(current_step(), self._call, self._open_calls[self._call], outcome[0])
+            return outcome
+
         shared = {"context": context.context}
         try:
             output, added = await as_step(
-                self.name, self._call, measured, codec=self, settings=self.settings, raises=(Exception,), shared=shared
+                self.name, self._call, sent, codec=self, settings=self.settings, raises=(Exception,), shared=shared
             )
         except _Reported as reported:
             return reported.args[0]
+        self._open_calls.pop(self._call, None)
         if added:
             entries = context.usage.request_usage_entries[:]
             context.usage.add(more := load_usage(added))

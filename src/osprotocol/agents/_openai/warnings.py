@@ -11,7 +11,7 @@ from osprotocol.agents._openai.scope import scope
 
 NOT_DURABLE = (
     "Runner.run and Runner.run_streamed are not durable: a replay repeats their requests and their tools; "
-    "use osprotocol.agents.openai.run_agent, or call them in a step"
+    "use osprotocol.agents.openai.run_agent or run_streamed, or call them in a step"
 )
 _RUNNER_MODULES = ("agents.run", "agents.run_internal.run_loop", "agents.run_internal.tool_execution")
 for _module in _RUNNER_MODULES:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from typing import Any, cast
 
@@ -13,13 +13,14 @@ from pydantic_ai.settings import ModelSettings
 from pydantic_ai.tools import RunContext
 
 from osprotocol.agents._pydantic_ai.usage import spend_response
+from osprotocol.agents._streaming import EVENTS, Stream, send_call, send_open_results
 from osprotocol.context import CurrentStep
 
 
 class AskedInStep(WrapperModel):
     """A model that is asked in a step, which tells what was spent, and what the model writes."""
 
-    def __init__(self, wrapped: Model, step: CurrentStep, *, streams: bool) -> None:
+    def __init__(self, wrapped: Model, step: CurrentStep, *, streams: Stream) -> None:
         super().__init__(wrapped)
         self._step = step
         self._streams = streams
@@ -47,9 +48,19 @@ class AskedInStep(WrapperModel):
         model_request_parameters: ModelRequestParameters,
         run_context: RunContext[Any] | None = None,
     ) -> AsyncGenerator[StreamedResponse]:
+        if self._streams == EVENTS:
+            send_open_results(self._step, _results_in(messages[-1]))
         async with super().request_stream(messages, model_settings, model_request_parameters, run_context) as stream:
             yield cast(StreamedResponse, _Sent(stream, self._step)) if self._streams else stream
         spend_response(self._step, stream.get())
+        for call in stream.get().tool_calls if self._streams == EVENTS else ():
+            send_call(self._step, call.tool_call_id, call.tool_name, call.args)
+
+
+def _results_in(message: ModelMessage) -> Iterator[tuple[str, Any]]:
+    for part in message.parts:
+        if part.part_kind in ("tool-return", "retry-prompt"):
+            yield part.tool_call_id, part.content
 
 
 class _Sent:

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from functools import partial
 from itertools import count
 from typing import Any
 
@@ -33,6 +34,7 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._pydantic_ai.context import ContextChanges
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai.values import AsJson
+from osprotocol.agents._streaming import open_calls, send_result
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
@@ -44,6 +46,7 @@ _SIGNALS: dict[str, type[Exception]] = {
     signal.__name__: signal for signal in (ApprovalRequired, CallDeferred, ModelRetry, ToolFailed)
 }
 """What a function raises to steer the agent. Its step has not failed."""
+_RETURNS = ("tool_return", "tool_content_result")
 
 called_tool: ContextVar[str] = ContextVar("osprotocol_called_tool", default="")
 """The name by which the model calls the tool that runs here. Its toolset may know it by another."""
@@ -98,6 +101,12 @@ class Steps(CallableOperationBackend[StepSettings]):
             return answer
         # Pydantic AI itself stores the usage of a capability's operation.
         changes = ContextChanges(ctx) if ctx is not None and isinstance(operation_id, ToolsetCallToolId) else None
+        if ctx is not None and changes is not None and ctx.tool_call_id in open_calls():
+            id = ctx.tool_call_id
+            stored = await _step(name, call, partial(_sending_result, id, body), config, run.deps, changes)
+            if stored.get("kind") in _RETURNS:
+                open_calls().pop(id, None)
+            return stored
         return await _step(name, call, body, config, run.deps, changes, content=run.label if ctx is None else None)
 
     async def call_function(
@@ -130,6 +139,17 @@ class Steps(CallableOperationBackend[StepSettings]):
 
     def execution_attempt(self) -> int:
         return current_step().attempt
+
+
+async def _sending_result(id: str, body: Callable[[], Awaitable[Any]]) -> Any:
+    stored = await body()
+    if stored.get("kind") in _RETURNS:
+        result = stored["result"]
+        is_wrapped = (
+            stored["kind"] == "tool_return" and isinstance(result, dict) and result.get("kind") == "tool-return"
+        )
+        send_result(current_step(), id, called_tool.get(), result["return_value"] if is_wrapped else result)
+    return stored
 
 
 class _FunctionCall:

@@ -1,0 +1,57 @@
+"""With ``stream="events"``, all adapters send the same parts, once each, although the run is replayed."""
+
+import agents
+import pytest
+
+from osprotocol import Context, testing, workflow
+from osprotocol.agents.openai import run_streamed
+from tests.agents import decisions_program as program
+from tests.agents.suite.provider import Provider
+from tests.agents.test_decisions import LAST, Model
+from tests.conformance.scenarios.stream import read
+
+pytestmark = pytest.mark.agents
+
+
+async def with_run_streamed(ctx):
+    agent = agents.Agent("clerk", model="first", tools=[*map(agents.function_tool, program.code.tools)])
+    async for _ in run_streamed(ctx, agent, "Go.", policy=program.code.policy).stream_events():
+        pass
+
+
+ADAPTERS = {name: run for name, run in program.ADAPTERS.items() if name != "plain"}
+ADAPTERS["run_streamed"] = lambda ctx: ctx.host(with_run_streamed(ctx))
+
+
+@workflow(name="streaming-clerk", keep_stream=True)
+async def clerk(ctx: Context, adapter: str) -> None:
+    await ADAPTERS[adapter](ctx)
+    await ctx.wait_for_approval(LAST)
+
+
+@pytest.fixture(autouse=True)
+def _provider(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(program, "code", program.Code(options={"stream": "events"}))
+    with Provider(Model()) as provider:
+        for name, value in provider.environment.items():
+            monkeypatch.setenv(name, value)
+        yield
+
+
+@pytest.mark.parametrize(("decision", "told"), [("approve", "done"), ("reject", "Paid in full.")])
+@pytest.mark.parametrize("adapter", ADAPTERS)
+async def test_a_call_precedes_its_request_and_its_result_follows(adapter, decision, told):
+    async with testing.connect(always_park=True):
+        execution = await clerk.start(adapter)
+        await execution.attend(lambda one: one.approve() if one.prompt == LAST else program.answer(one, decision))
+        await execution.result
+        items = await read(execution)
+    assert "".join(one.data for one in items if isinstance(one.data, str)) == "Bye."
+    data = [one.data if one.kind == "part" else {"type": one.kind} for one in items if isinstance(one.data, dict)]
+    looked_up = [one for one in data if one.get("tool", "").endswith("look_up")]
+    assert [one.get("arguments") or one["result"] for one in looked_up] == [{"order": 7}, "lost"]
+    call, _, _, result, *_ = rest = [one for one in data if one not in looked_up]
+    assert " ".join(one["type"] for one in rest) == "tool_call request outcome tool_result request outcome end"
+    assert (call["arguments"], call["id"], call["tool"]) == ({"amount": 300}, result["id"], result["tool"])
+    assert told in result["result"]
