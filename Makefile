@@ -29,7 +29,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
+.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -61,6 +61,10 @@ $(STAMP)-run: pyproject.toml constraints.txt
 $(STAMP)-serve: pyproject.toml constraints.txt
 	$(call install,[server],--no-compile)
 	@touch $@ $(STAMP)-run
+
+$(STAMP)-chat: $(STAMP)-serve
+	@$(PIP) install --no-compile -c constraints.txt 'pydantic-ai-slim[openai]'
+	@touch $@
 
 $(STAMP): pyproject.toml constraints.txt
 	$(call install,[$(EXTRAS)])
@@ -114,7 +118,7 @@ test-postgres: setup ## Run the tests on PostgreSQL, with a server that they sta
 	OSP_REQUIRE_POSTGRES=1 PYTHONPATH=$(abspath $(VENV))/lowest $(BIN)/pytest -q -m postgres tests/postgres/test_{direct,large_values}.py
 
 test-agents: setup ## Test with agent frameworks, which it installs, and with the official suites of MCP and A2A
-	@$(BIN)/python -c 'import agents, claude_agent_sdk, deepagents, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \
+	@$(BIN)/python -c 'import ag_ui, agents, claude_agent_sdk, deepagents, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \
 	  $(PIP) install -c constraints.txt --no-build-isolation -e '.[claude,langchain,openai-agents,pydantic-ai,test-agents]'
 	OSP_REQUIRE_AGENTS=1 $(BIN)/pytest -m agents tests/agents $(PYTEST_ARGS)
 	$(BIN)/python -m tests.server.agents.suites
@@ -153,6 +157,9 @@ serve: $(STAMP)-serve ## Start the console with sample runs: make serve [PORT=83
 
 expenses: setup ## Start the Django example, with a worker and sample users: make expenses [PORT=8000]
 	@exec $(BIN)/python examples/expenses/manage.py demo $(if $(filter file,$(origin PORT)),,--port $(PORT))
+
+chat: $(STAMP)-chat ## Start the chat example and its worker: make chat [PORT=8321] [MODEL_URL=http://HOST/v1 MODEL=NAME]
+	@exec sh examples/chat/start.sh $(BIN)/python $(PORT)
 
 bench: setup ## Measure beside peers and at two sizes (15 minutes), and write docs/performance.md
 	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
