@@ -171,3 +171,25 @@ async def a_cursor_of_another_stream_is_rejected(h: Harness) -> None:
         with refused(InvalidValueError) as caught:
             await read(execution, cursor)
         assert "cursor" in str(caught.error)
+
+
+@scenario(1, CRASH)
+async def state_that_a_replayed_run_publishes_last_precedes_the_end_of_its_stream(h: Harness) -> None:
+    """Although the run records nothing else after its replay."""
+    latch = Latch()
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        try:
+            await ctx.step(latch.step)
+        finally:
+            ctx.publish(is_stopped=True)
+
+    execution = await h.start(flow)
+    await latch.reached.wait()
+    latch.reached.clear()
+    await h.restart()
+    execution = await h.again(execution)
+    await latch.reached.wait()
+    await execution.cancel()
+    assert told(await read(execution)) == ["state", "end"]

@@ -226,6 +226,8 @@ class Worker:
             return
         if self.attempts.get(attempt.key) is attempt:
             del self.attempts[attempt.key]
+        if attempt.out.deferred:
+            attempt.out.write_deferred()  # an attempt that unwinds records nothing
         if not attempt.unwinding:
             attempt.unwinding = True
             error = attempt.verdict(error)

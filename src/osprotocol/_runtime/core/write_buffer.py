@@ -146,11 +146,12 @@ class WriteBuffer:
             self.deferred = {}
         self.deferred[key] = write
         if attempt.has_new_outcome or not (attempt.replay.recorded or attempt.replay.counts["run.claimed"] > 1):
-            self._write_deferred()
+            self.write_deferred()
         elif attempt.replay.is_over:
-            attempt.loop.call_soon(self._write_deferred)
+            attempt.loop.call_soon(self.write_deferred)
 
-    def _write_deferred(self) -> None:
+    def write_deferred(self) -> None:
+        """Make the writes of `after_replay`, if the replay is over."""
         attempt: Attempt | None = self.attempt()
         if self.deferred and attempt and attempt.replay.is_over and not (attempt.replay.unclaimed or attempt.unwinding):
             writes, self.deferred = self.deferred, None
@@ -194,8 +195,6 @@ class WriteBuffer:
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send the last command. The records of this round are applied with it, as one change."""
-        if self.deferred:
-            self._write_deferred()
         ending, recorded = FinalWrite(self, command, done), self._recorded
         ending.entries = ()
         if recorded is not None and self._round == self._writer.round and self._critical:
@@ -215,7 +214,7 @@ class WriteBuffer:
 
     def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
         if self.deferred:
-            self._write_deferred()
+            self.write_deferred()
         self._sent = operation.number = self._sent + critical
         if is_seen:
             self.seen = self._sent
