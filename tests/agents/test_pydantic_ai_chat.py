@@ -128,7 +128,6 @@ async def test_the_transcript_survives_reloads_stop_and_a_killed_worker(tmp_path
             model.finish(order=8)
             lines += ["Again?", 'refund {"order":8}']
             await shows("Allow refund?ApproveReject")
-            await page.screenshot(path="/tmp/w/chat.png")
             await press("Stop")
             lines += ["Allow refund? (cancelled)", "Stopped"]
 
