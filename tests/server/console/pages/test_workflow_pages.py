@@ -30,7 +30,7 @@ async def test_the_registry_says_how_runs_ended_and_how_long_they_and_people_tak
         assert "Asks for an approval." in row
         assert 'aria-label="1 run of page-approve ended in 14 days"' in row
         assert '<svg class="spark"' in row
-        assert text_of(row).endswith("0% 3 min 3 min Start page-approve")
+        assert text_of(row).endswith("0% 3 min 3 min Start page-approve Pause workflow page-approve")
 
 
 async def test_a_workflow_has_its_schema_and_newest_runs() -> None:
