@@ -158,7 +158,7 @@ serve: $(STAMP)-serve ## Start the console with sample runs: make serve [PORT=83
 expenses: setup ## Start the Django example, with a worker and sample users: make expenses [PORT=8000]
 	@exec $(BIN)/python examples/expenses/manage.py demo $(if $(filter file,$(origin PORT)),,--port $(PORT))
 
-chat: $(STAMP)-chat ## Start the chat example and its worker: make chat [PORT=8321] [MODEL_URL=http://HOST/v1 MODEL=NAME]
+chat: $(STAMP)-chat ## Start the chat example and its worker: make chat [PORT=8321] [MODEL_URL=URL MODEL=NAME]
 	@exec sh examples/chat/start.sh $(BIN)/python $(PORT)
 
 bench: setup ## Measure beside peers and at two sizes (15 minutes), and write docs/performance.md
