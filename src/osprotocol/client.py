@@ -152,6 +152,7 @@ class Client:
         failure: str | None = None,
         continued: bool | None = None,
         children: bool | None = None,
+        arguments: str | None = None,
         limit: int = _limits.PAGE_SIZE_DEFAULT,
         cursor: str | None = None,
     ) -> Listing[RunSnapshot]:
@@ -172,11 +173,15 @@ class Client:
             failure: only runs that failed for this reason, the `id` of an item of `failures`.
             continued: True for runs that have a successor from a retry or fork, False for the others.
             children: True for child runs, False for the others.
+            arguments: words that are all in the run's arguments, in any case. Secrets never match. Without a time such
+                as `started_after`, only the last 24 hours are searched.
             limit: size of the awaited page, from 1 to `PAGE_SIZE`.
             cursor: `next_cursor` of the previous page.
         """
         started, ended = (started_after, started_before), (ended_after, ended_before)
-        chosen = filter_of(status, workflow, label, text, *started, parent, *ended, failure, continued, children)
+        chosen = filter_of(
+            status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments
+        )
         return Listing(partial(self._engine.list_runs, chosen), limit, cursor)
 
     def requests(
@@ -452,7 +457,7 @@ class Client:
 
         Args:
             columns: the number of time buckets in which each reason is counted, from 1 to `PAGE_SIZE`.
-            **filter: the filters of `runs`, except `text`.
+            **filter: the filters of `runs`, except `text` and `arguments`.
         """
         return await self._engine.failures(filter_of(**filter), columns)
 
@@ -499,6 +504,7 @@ def filter_of(
     failure: str | None = None,
     continued: bool | None = None,
     children: bool | None = None,
+    arguments: str | None = None,
 ) -> Filter:
     """The filter that the arguments of `Client.runs` make.
 
@@ -511,6 +517,8 @@ def filter_of(
     except ValueError as error:
         names = ", ".join(one.value for one in RunStatus)
         raise InvalidOptionError("status", f"{error}; use one of {names}") from None
+    if arguments is not None and (type(arguments) is not str or not arguments.strip()):
+        raise InvalidOptionError("arguments", f"must be a text to search for, not {arguments!r:.60}")
     name = workflow.name if isinstance(workflow, Workflow) else workflow
     return Filter(
         status=statuses,
@@ -525,6 +533,7 @@ def filter_of(
         ended_after=ended_after,
         ended_before=ended_before,
         failure=failure,
+        arguments=arguments,
     )
 
 

@@ -123,6 +123,7 @@ class Filter:
         oldest_first: the order of a list. Only an engine that has the database itself supports it.
         workflows: the runs of these only; None means all, and empty means none. Supported likewise.
         retrying: only those whose snapshot has `retrying`.
+        arguments: words in the arguments.
     """
 
     status: tuple[RunStatus, ...] = ()
@@ -140,6 +141,12 @@ class Filter:
     oldest_first: bool = False
     workflows: frozenset[str] | None = None
     retrying: bool = False
+    arguments: str | None = None
+
+    def _bounded(self, now: datetime) -> Filter:
+        """Limit a search of arguments to the last 24 hours, unless the filter has a time of its own."""
+        has_time = self.started_after or self.started_before or self.ended_after or self.ended_before
+        return replace(self, started_after=now - timedelta(days=1)) if self.arguments and not has_time else self
 
 
 def page_size(limit: int, option: str = "limit") -> int:

@@ -58,6 +58,7 @@ class ClientMirror(Mirror):
         failure: str | None = None,
         continued: bool | None = None,
         children: bool | None = None,
+        arguments: str | None = None,
         limit: int = _limits.PAGE_SIZE_DEFAULT,
         cursor: str | None = None,
     ) -> BlockingListing[RunSnapshot]: ...

@@ -483,7 +483,9 @@ class EmbeddedEngine:
         return update
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
-        return await self._fill(RunPage(filter, limit, cursor, self.store.dialect))
+        return await self._fill(
+            RunPage(filter._bounded(to_datetime(self.clock.now())), limit, cursor, self.store.dialect)
+        )
 
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
         return await self._fill(RequestPage(filter, limit, cursor, self.clock.now()))

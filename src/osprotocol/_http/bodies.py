@@ -232,6 +232,7 @@ def _filter_query(filter: Filter) -> dict[str, Any]:
         "endedAfter": _instant("ended_after", filter.ended_after),
         "endedBefore": _instant("ended_before", filter.ended_before),
         "failure": filter.failure,
+        "arguments": filter.arguments,
         "retrying": _flag(filter.retrying or None),
     }
 

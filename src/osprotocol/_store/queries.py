@@ -45,12 +45,14 @@ class Dialect(NamedTuple):
         has_label: whether a run has a label with a name and a value.
         mentions: whether a pattern, given three times, matches one of the texts that people read, and not merely their
             stored encoding.
+        in_value: whether a pattern matches the column ``value``.
         pattern_of: returns the pattern for texts that contain the given one, ignoring case.
     """
 
     runs: str
     has_label: str
     mentions: str
+    in_value: str
     pattern_of: Callable[[str], str]
 
 

@@ -207,6 +207,7 @@ class FilterBody(Wire):
     ended_after: GivenInstant | None = None
     ended_before: GivenInstant | None = None
     failure: str | None = None
+    arguments: str | None = Field(default=None, pattern=r"\S")
 
 
 class BulkBody(ReasonBody):

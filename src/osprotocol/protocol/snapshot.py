@@ -141,6 +141,7 @@ class RunSnapshot(Wire):
         stuck: why the run does not continue, for example because no running worker has its workflow.
         retrying: the last error and the next try, while the run or one of its steps retries.
         damaged: a description of the damage if the stored record is damaged, else None.
+        excerpt: in a list of runs, the beginning of its arguments in one line, without secrets.
     """
 
     id: str
@@ -175,6 +176,13 @@ class RunSnapshot(Wire):
     ended_at: Instant | None = None
     error: ErrorInfo | None = None
     damaged: str | None = None
+    excerpt: str | None = None
+
+    def __eq__(self, other: object) -> bool:
+        """Ignore the excerpt, so that a run in a list equals the same run read alone."""
+        if not isinstance(other, RunSnapshot):
+            return NotImplemented
+        return type(self) is type(other) and vars(self) | {"excerpt": other.excerpt} == vars(other)
 
     @property
     def failure(self) -> str | None:

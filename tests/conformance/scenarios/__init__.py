@@ -22,6 +22,7 @@ _FILES = (
     "stream",
     "attending",
     "listing",
+    "arguments",
     "journal",
     "values",
     "large",

@@ -89,8 +89,10 @@ def _other_conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list
     Raises:
         InvalidOptionError: it has a text. The number of matches would let a caller guess redacted secrets.
     """
-    if filter.text:
-        raise InvalidOptionError("text", "can only be used to list runs, not to count them")
+    if filter.text or filter.arguments:
+        raise InvalidOptionError(
+            "text" if filter.text else "arguments", "can only be used to list runs, not to count them"
+        )
     return conditions(replace(filter, ended_after=None, ended_before=None), dialect)
 
 

@@ -9,10 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from functools import cache
+from itertools import islice
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
+from osprotocol._engine.views.arguments import Arguments
 from osprotocol._engine.views.inbox_index import Inbox, inboxes_for, is_indexed
 from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in, wire_request
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
@@ -31,6 +34,9 @@ from osprotocol.protocol.snapshot import RunSnapshot
 ROWS_AT_ONCE = 10_000
 """How many rows a slice scans: some hundredths of a second for the slowest filter."""
 _RUNS_BEFORE = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key < ? ORDER BY key DESC LIMIT ?) s"
+INPUTS_AT_ONCE = 1_000
+"""The same for a search of arguments, which ends at the first slice that is older than its period."""
+_NEWEST_START = "SELECT max(created_at) FROM runs WHERE key BETWEEN ? AND ?"
 _RUNS_BETWEEN = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key > ? AND key < ? ORDER BY key LIMIT ?) s"
 _REQUESTS_AFTER = "SELECT max(key) FROM (SELECT key FROM requests WHERE key > ? ORDER BY key LIMIT ?) s"
 _UNFINISHED = "r.ended_at IS NULL"
@@ -42,6 +48,7 @@ _FEW = 20_000
 """A set of so many keys takes some milliseconds to build."""
 _FAILURES_AT_ONCE = 1_000
 _KEY = RUN_COLUMNS.index("key")
+_key_and_name = itemgetter(_KEY, RUN_COLUMNS.index("workflow"))
 _READ_FOR_REASON = tuple(map(RUN_COLUMNS.index, ("id", "workflow", "error")))
 _REQUESTS = ", ".join(f"q.{column}" for column in REQUEST_COLUMNS)
 _BOUNDS = (
@@ -68,6 +75,16 @@ class RunPage:
         self._keys = _keys(filter)
         self._is_past = bool(filter.labels) or filter.ended_before is not None
         self._found: list[tuple[int, RunSnapshot]] = []
+        self._arguments = Arguments(_searched(filter.arguments or "", "arguments"))
+        self._is_searching, self._since = bool(filter.arguments), 0
+        if self._is_searching:
+            self._needs_no_slices = filter.parent_id is not None
+            # Large inputs are stored apart. A subquery of one value cannot become a join that reads all events.
+            may_match = f"substr(value, 1, 1) = ' ' OR {dialect.in_value}"
+            self._where.append(f"(SELECT {may_match} FROM journal WHERE run = r.key AND number = 1)")  # noqa: S608
+            self._values.append(dialect.pattern_of(self._arguments.fragment))
+            if filter.started_after is not None and not self._oldest_first:
+                self._since = from_datetime(filter.started_after)
 
     def _narrow(self, reader: Reader, keys: str, values: list[Any]) -> None:
         """If an index has few runs for the filter, scan only those. Otherwise, start at the newest of them."""
@@ -92,23 +109,31 @@ class RunPage:
             self._keys = None
         first, last = self._after + 1, self._before - 1
         if not self._needs_no_slices:
+            size = INPUTS_AT_ONCE if self._is_searching else ROWS_AT_ONCE
             if self._oldest_first:
-                [(first, last)] = reader.rows(_RUNS_BETWEEN, (self._after, self._before, ROWS_AT_ONCE))
+                [(first, last)] = reader.rows(_RUNS_BETWEEN, (self._after, self._before, size))
             else:
-                [(first, last)] = reader.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))
-            if first is None:
+                [(first, last)] = reader.rows(_RUNS_BEFORE, (self._before, size))
+            if first is None or (self._since and scalar(reader.rows(_NEWEST_START, (first, last))) < self._since):
                 return True
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
         left = self._limit + 1 - len(self._found)
         most = left if self._failure is None else _FAILURES_AT_ONCE
+        most = _limits.PAGE_SIZE if self._is_searching else most
         order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; the caller's values are bound.
         sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
         rows = reader.rows_for_display(sql, (first, last, *self._values))
-        found = rows if self._failure is None else [row for row in rows if self._matches_failure(row)][:left]
+        found = rows if self._failure is None else [row for row in rows if self._matches_failure(row)]
+        if self._is_searching:
+            reader.prefetch("input_of_run", ((row[_KEY],) for row in found))
+        matching = (
+            row for row in found if not self._is_searching or self._arguments.match(reader, *_key_and_name(row))
+        )
+        found = list(islice(matching, left))
         prefetch_snapshots(reader, [RunState(*row) for row in found])
-        for row in found:
-            self._found.append((row[_KEY], _shown_run(reader, row)))
+        for row, excerpt in zip(found, self._arguments.excerpts(reader, [*map(_key_and_name, found)]), strict=True):
+            self._found.append((row[_KEY], _shown_run(reader, row).model_copy(update={"excerpt": excerpt})))
         is_whole = len(rows) < most
         if self._oldest_first:
             self._after = last if is_whole else rows[-1][_KEY]
@@ -175,7 +200,7 @@ def _read_cursor(cursor: str | None, first: int) -> int:
 
 
 def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
-    """Return a filter's SQL conditions on the runs table `r`, and their values. The caller checks `failure`."""
+    """Return a filter's SQL conditions on the runs table `r`, and their values. The caller checks the others."""
     where: list[str] = []
     values: list[Any] = []
     status = _statuses(filter)
@@ -261,14 +286,14 @@ def ended_bounds(filter: Filter) -> tuple[int, int]:
     )
 
 
-def _searched(text: str) -> str:
+def _searched(text: str, option: str = "text") -> str:
     """Return a search text as it would be stored.
 
     Raises:
         InvalidOptionError: it is too long.
     """
     if len(text) > _limits.SEARCH_CHARACTERS:
-        raise InvalidOptionError("text", f"is over the limit SEARCH_CHARACTERS = {_limits.SEARCH_CHARACTERS}")
+        raise InvalidOptionError(option, f"is over the limit SEARCH_CHARACTERS = {_limits.SEARCH_CHARACTERS}")
     return text.replace("\x00", "␀")
 
 

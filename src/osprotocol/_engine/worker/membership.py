@@ -14,7 +14,7 @@ from osprotocol._clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.jams import Jams
-from osprotocol._engine.worker.versions import columns_for, own_definitions, reconsider
+from osprotocol._engine.worker.versions import columns_for, own_definitions, publish_secrets, reconsider
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._error_log import is_outage
 from osprotocol._ids import Ids
@@ -106,6 +106,7 @@ class Membership:
         except BaseException:
             self._unregister()  # another try registers a new worker
             raise
+        publish_secrets(self._worker)
         self._worker.accepts = True
         self._worker.claimer.on_joined()
         self._worker.on_joined()
@@ -165,6 +166,7 @@ class Membership:
         definitions = own_definitions(self._worker)
         if definitions != self._definitions:
             self._definitions = definitions
+            publish_secrets(self._worker)
             self._describe()
             self._worker.claimer.on_ready()
             self._worker.on_joined()

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
+from osprotocol._engine.views.arguments import SECRETS_OF, secret_schema
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
@@ -48,6 +49,13 @@ def columns_for(
     accepts = {name: list(one) for name, one in definitions.items()}
     notes = {key: note for key, note in ((JAMMED, jammed), (CONFIRMED, pauses)) if note}
     return encode(codes), encode({**accepts, **notes})
+
+
+def publish_secrets(worker: Worker) -> None:
+    """Store which arguments are declared secret, for the lists of processes that lack the workflows."""
+    schemas = ((SECRETS_OF + name, secret_schema(known)) for name, known in sorted(known_workflows().items()))
+    if rows := [(name, schema) for name, schema in schemas if schema]:
+        worker.writer.put_quietly(lambda transaction: transaction.change_many("put_setting", rows))
 
 
 def reconsider(worker: Worker) -> None:

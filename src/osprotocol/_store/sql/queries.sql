@@ -49,6 +49,12 @@ SELECT {requests} FROM requests WHERE id = ?;
 SELECT id, run, number, at, type, status, position, name, digest, started_at, value, title, checksum FROM journal
 WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
 
+-- name: input_of_run
+SELECT value FROM journal WHERE run = ? AND number = 1;
+
+-- name: start_of_input
+SELECT substr(value, 1, CAST(?2 AS int)) FROM journal WHERE run = ?1 AND number = 1;
+
 -- name: last_at
 SELECT at FROM journal WHERE run = ? ORDER BY number DESC LIMIT 1;
 

@@ -58,6 +58,7 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _POLL_INTERVAL_S = 0.2
+_EXCERPT_CHARACTERS = 48
 
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, or its first characters.")]
 FailureId = Annotated[
@@ -76,6 +77,12 @@ async def list_runs(
     session: Session,
     *,
     chosen: RunFilter,
+    arguments: Annotated[
+        str | None,
+        typer.Option(
+            "--arguments", metavar="WORDS", help="Only runs with these words in their arguments. Default --since: 24h."
+        ),
+    ] = None,
     since: Annotated[
         str | None, typer.Option("--since", metavar="WHEN", help="Only runs created since: 2h, 7d or an ISO 8601 date.")
     ] = None,
@@ -90,12 +97,13 @@ async def list_runs(
     """List runs, newest first."""
     if since:
         chosen["started_after"] = moment(since, "--since")
-    chosen.update(ended(failure, ended_since))
+    chosen.update(ended(failure, ended_since), arguments=arguments)
     async with session.connect() as client:
         if parent is not None:
             chosen["parent"] = (await client.get(parent)).id
         runs, has_more = await _fetch_runs(client, chosen, None if everything else limit)
     has_titles = not on_terminal() or any(map(own_title, runs))
+    has_excerpts = bool(arguments) or (on_terminal() and any(run.excerpt for run in runs))  # scripts count columns
 
     def row(run: RunSnapshot) -> tuple[object, ...]:
         progress = progress_text(run.progress).strip()
@@ -103,10 +111,20 @@ async def list_runs(
             error = short(error_line(run.retrying.error.type, run.retrying.error.message))
             progress = f"{progress} {error}; {next_try(-so_far(run.retrying.next_at))}".strip()
         cells = run.id, run.workflow, state_text(run), progress, when(run.created_at)
-        return (*cells, own_title(run)) if has_titles else cells
+        return (*cells, *[own_title(run)] * has_titles, *[short(run.excerpt or "", _EXCERPT_CHARACTERS)] * has_excerpts)
 
-    columns = ("RUN", "WORKFLOW", "STATUS", "PROGRESS", "CREATED", *(["TITLE"] * has_titles))
+    columns = (
+        "RUN",
+        "WORKFLOW",
+        "STATUS",
+        "PROGRESS",
+        "CREATED",
+        *(["TITLE"] * has_titles),
+        *(["ARGUMENTS"] * has_excerpts),
+    )
     session.write_list(runs, columns, row, "no runs")
+    if arguments and not (since or ended_since or session.json):
+        say("searched the last 24 hours; widen that with --since, such as --since 30d")
     if has_more and not session.json:
         say("more runs exist; use --limit or --all")
 

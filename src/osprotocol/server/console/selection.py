@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
 
-from osprotocol._clock import from_datetime, to_iso
+from osprotocol._clock import from_datetime, to_datetime, to_iso
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
@@ -39,7 +39,19 @@ PERIODS = {
 _BOUNDS = ("startedAfter", "startedBefore", "endedAfter", "endedBefore")
 TIMES = ("since", "ended", *_BOUNDS)
 """`since` is the period in which the runs started, `ended` the one in which they ended."""
-FIELDS = ("status", "workflow", "label", "text", "failure", "parent", "children", "continued", "retrying", *TIMES)
+FIELDS = (
+    "status",
+    "workflow",
+    "label",
+    "text",
+    "arguments",
+    "failure",
+    "parent",
+    "children",
+    "continued",
+    "retrying",
+    *TIMES,
+)
 _UNSUCCESSFUL = frozenset((RunStatus.FAILED, RunStatus.CANCELLED))
 _SHORTEST = timedelta(milliseconds=1)
 
@@ -61,6 +73,7 @@ def selected(asked: QueryParams, now: datetime) -> Filter:
         given["text"] or None,
         parent=given["parent"] or None,
         failure=given["failure"] or None,
+        arguments=given["arguments"] or None,
     )
     is_unsuccessful = found.failure is not None or (bool(found.status) and _UNSUCCESSFUL.issuperset(found.status))
     return replace(
@@ -69,10 +82,12 @@ def selected(asked: QueryParams, now: datetime) -> Filter:
         started_before=_moment("startedBefore", given),
         ended_after=_moment("endedAfter", given) or _beginning("ended", given, now),
         ended_before=_moment("endedBefore", given),
-        children=None if given["children"] or given["retrying"] or found.text or found.parent_id else False,
+        children=None
+        if given["children"] or given["retrying"] or found.text or found.arguments or found.parent_id
+        else False,
         retrying=bool(given["retrying"]),
         continued=False if is_unsuccessful and not given["continued"] else None,
-    )
+    )._bounded(now)
 
 
 def settled(asked: QueryParams, now: datetime, *, ended: bool) -> str:
@@ -108,6 +123,8 @@ def written(moment: datetime) -> str:
 
 
 def _beginning(name: str, given: dict[str, str], now: datetime) -> datetime | None:
+    if (name, given[name]) == ("since", "ever"):
+        return to_datetime(0)
     if given[name] and given[name] not in PERIODS:
         raise InvalidOptionError(name, f"must be one of {', '.join(PERIODS)}")
     return now - PERIODS[given[name]].length if given[name] else None

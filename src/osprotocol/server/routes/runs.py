@@ -164,9 +164,14 @@ async def _chosen(
         str | None, Query(description="Only runs that failed for this reason: the ``id`` of a ``Failure``.")
     ] = None,
     retrying: Annotated[bool, Query(description="Only runs that are retrying.")] = False,
+    arguments: Annotated[
+        str | None, Query(description="Words in the arguments. Without a time, only the last 24 hours are searched.")
+    ] = None,
 ) -> Filter:
     started, ended = (started_after, started_before), (ended_after, ended_before)
-    chosen = filter_of(status, workflow, label, text, *started, parent, *ended, failure, continued, children)
+    chosen = filter_of(
+        status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments or None
+    )
     return replace(chosen, retrying=retrying)
 
 

@@ -69,20 +69,26 @@ async def find_page(
     """What fits the words in the address; without any, the pages and what can be done there."""
     text = q.strip()[: _limits.SEARCH_CHARACTERS]
     groups = await _ways(here, text)
-    return await render(request, "find.html", text=text, runs=await _runs(here, text), groups=groups)
+    is_searched = len(text) >= _LEAST_CHARACTERS
+    given = await _search(here, Filter(arguments=text)) if is_searched else []
+    runs = await _runs(here, text) if is_searched else []
+    given = given and [run for run in given if all(one.id != run.id for one in runs or ())]
+    return await render(request, "find.html", text=text, runs=runs, given=given, is_searched=is_searched, groups=groups)
 
 
 async def _runs(here: ScopedState, text: str) -> list[RunSnapshot] | None:
     """The newest runs that fit, found as in the list of runs; None if that takes too long."""
-    if len(text) < _LEAST_CHARACTERS:
-        return []
     with suppress(OSProtocolError):
         run = (await here.engine.get(text)).read()
         if run.id == text:
             return [run]
+    return await _search(here, Filter(text=text))
+
+
+async def _search(here: ScopedState, chosen: Filter) -> list[RunSnapshot] | None:
     try:
         async with asyncio.timeout(_SEARCH_S):
-            return list((await here.engine.list_runs(Filter(text=text), _RUNS, None)).items)
+            return list((await here.engine.list_runs(chosen, _RUNS, None)).items)
     except TimeoutError:
         return None
 

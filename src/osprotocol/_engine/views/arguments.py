@@ -1,0 +1,123 @@
+"""The arguments of runs in lists: an excerpt, and a search. Both omit what a viewer may not see, whoever asks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Any
+
+from pydantic_core import from_json
+
+from osprotocol._store.interface import Reader
+from osprotocol._store.queries import scalar
+from osprotocol._values.json import decode_or, encode
+from osprotocol._values.large import large_value_in
+from osprotocol._values.redaction import MASK, redact
+from osprotocol.errors import CorruptDatabaseError
+from osprotocol.workflow import Workflow, known_workflows
+
+SECRETS_OF = "secrets of "
+"""With a workflow's name, the setting in which workers store `secret_schema` for processes without its code."""
+_READ_CHARACTERS = 2_000
+_EXCERPT_CHARACTERS, _VALUE_CHARACTERS = 120, 48
+_LAST_WORD = re.compile(r"[!#-~]*")
+"""Matched against a reversed text. Half a token would not be recognized as one."""
+
+
+def secret_schema(workflow: Workflow[..., Any]) -> str | None:
+    """Return the JSON Schema of a workflow's arguments, if it may declare a secret."""
+    try:
+        text = encode(workflow.parameters.schema)
+    except Exception:  # noqa: BLE001 - whoever starts or executes a run gets that error
+        return None
+    return text if '"writeOnly"' in text or '"password"' in text else None
+
+
+class Arguments:
+    """Reads the arguments of the runs on one page.
+
+    Args:
+        searched: words that must all be in the names and values of a run's arguments, in any case.
+
+    Attributes:
+        fragment: a part of them that JSON does not escape, so that the database can look for it.
+    """
+
+    def __init__(self, searched: str) -> None:
+        self._words = searched.lower().split()
+        self.fragment: str = max(re.findall(r"\w+", searched.lower()), key=_rarity, default="")
+        self._schemas_by_workflow: dict[str, list[Any]] = {}
+
+    def match(self, reader: Reader, key: int, workflow: str) -> bool:
+        """Return whether a run's arguments have all the words. Damaged ones have none."""
+        text = scalar(reader.rows_for_display("input_of_run", (key,))) or "null"
+        try:
+            if large := large_value_in(text):
+                text = reader.value(large[0]).decode()
+            value = from_json(text) if self.fragment in text.lower() else None
+        except (CorruptDatabaseError, ValueError):
+            return False
+        pairs = _leaves(self._redacted(reader, workflow, value))
+        found = "\n".join(f"{path}={one}" for path, one in pairs).replace(MASK, "\n").lower()
+        return all(word in found for word in self._words)
+
+    def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
+        """Return one line for each run, given by key and workflow."""
+        reader.prefetch("start_of_input", ((key, _READ_CHARACTERS) for key, _ in runs))
+        return [self._excerpt(reader, *run) for run in runs]
+
+    def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
+        value = _beginning(scalar(reader.rows_for_display("start_of_input", (key, _READ_CHARACTERS))) or "null")
+        pairs = list(_leaves(self._redacted(reader, workflow, value)))
+        for word in self._words:
+            pairs.sort(key=lambda pair: word not in pair[1].lower())
+        parts = (
+            f"{path.rpartition('.')[2]}={_cut(one, _VALUE_CHARACTERS)}".removeprefix("=")
+            for path, one in islice(pairs, _EXCERPT_CHARACTERS)
+        )
+        return _cut(", ".join(parts), _EXCERPT_CHARACTERS)
+
+    def _redacted(self, reader: Reader, workflow: str, value: Any) -> Any:
+        if workflow not in self._schemas_by_workflow:
+            known, stored = known_workflows().get(workflow), reader.query("find_setting", SECRETS_OF + workflow)
+            texts = {scalar(stored), None if known is None else secret_schema(known)} - {None}
+            self._schemas_by_workflow[workflow] = [decode_or(text, dict, {}) for text in texts] or [None]
+        for schema in self._schemas_by_workflow[workflow]:
+            value = redact(value, fully=True, schema=schema)
+        return value
+
+
+def _rarity(word: str) -> int:
+    """Rank the number in ``order 4711`` above the name, which every run has."""
+    return len(word) + 4 * sum(map(str.isdigit, word))
+
+
+def _beginning(text: str) -> Any:
+    """Return the value in the first characters of a stored input."""
+    is_cut = len(text) >= _READ_CHARACTERS
+    if large_value_in(text):
+        text, is_cut = text.partition('"preview":')[2].rstrip("}]").removesuffix('"'), True
+    if is_cut and (word := _LAST_WORD.match(text[::-1])):
+        text = text[: len(text) - word.end()] if text.count('"') % 2 or '\\"' in text else text.rstrip("0123456789.-")
+    try:
+        return from_json(text, allow_partial="trailing-strings")
+    except ValueError:
+        return None
+
+
+def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yield each text, number and truth value, with the names that lead to it. Items have their list's name."""
+    if isinstance(value, dict):
+        for name, one in value.items():
+            yield from _leaves(one, f"{path}.{name}" if path else name)
+    elif isinstance(value, list):
+        for one in value:
+            yield from _leaves(one, path)
+    elif value is not None:
+        yield path, value if isinstance(value, str) else encode(value)
+
+
+def _cut(text: str, most: int) -> str:
+    line = " ".join(text.replace("\x00", "␀").split())
+    return line if len(line) <= most else f"{line[: most - 1]}…"
