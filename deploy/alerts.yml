@@ -8,7 +8,14 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No server answers, or none can read its database. The other alerts are blind.
+          summary: No server answers. The other alerts are blind.
+
+      - alert: OspDatabaseDown
+        expr: min by (job) (osp_database_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A server cannot reach the database. Its log has the reason.
 
       - alert: OspDatabaseRejectsChanges
         expr: max by (job) (osp_problems) > 0

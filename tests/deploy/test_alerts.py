@@ -22,6 +22,7 @@ HEALTHY = {
     'osp_retrying_oldest_seconds{workflow="pay"}': "20",
     'osp_runs_stopped{workflow="pay"}': "0",
     "up{}": "1",
+    "osp_database_up{}": "1",
     "osp_problems{}": "0",
     'osp_ready_oldest_seconds{workflow="pay"}': "2",
     'osp_workers{workflow="pay"}': "1",
@@ -41,6 +42,7 @@ WORKER = {"worker": "w", "name": "host"}
 # What differs from a healthy system, and the labels of the one alert that must fire.
 TROUBLE = {
     "OspServerDown": ({"up{}": "0"}, {}),
+    "OspDatabaseDown": ({"osp_database_up{}": "0"}, {}),
     "OspDatabaseRejectsChanges": ({"osp_problems{}": "1"}, {}),
     "OspNoWorker": (WAITING | {'osp_workers{workflow="pay"}': "0"}, {"workflow": "pay"}),
     "OspBacklog": (WAITING, {"workflow": "pay"}),

@@ -23,6 +23,8 @@ class Proxy:
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listening.getsockname()[1]
         self._cuts, self._passing = "", 0
+        self.flowing = threading.Event()  # clear it, and all connections hang
+        self.flowing.set()
         threading.Thread(target=self._accept, daemon=True).start()
 
     def __enter__(self) -> Self:
@@ -49,6 +51,7 @@ class Proxy:
     def _pass_on(self, source: socket.socket, target: socket.socket, what: str) -> None:
         with contextlib.suppress(OSError):
             while data := source.recv(_BYTES):
+                self.flowing.wait()
                 if self._cuts == what:
                     self._passing -= 1
                     if self._passing < 0:

@@ -23,6 +23,7 @@ from osprotocol.server.http import middleware
 from osprotocol.server.http.old_clients import OldClients
 from osprotocol.server.http.openapi import describe
 from osprotocol.server.metrics import Measured, Metrics
+from osprotocol.server.outage import DatabaseWatch, unfinished_page
 from osprotocol.server.routes import (
     conversation,
     events,
@@ -81,7 +82,8 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app.state.mcp = mcp_mount.McpMount(app.state.authenticator.server_key)
     app.router.routes.extend([*mcp_mount.router.routes, *a2a.router.routes])
     app.add_middleware(OldClients)
-    middleware.install(app, settings)
+    app.add_middleware(DatabaseWatch, engine)
+    middleware.install(app, settings, unfinished_page)
     app.middleware_stack = Measured(app.middleware_stack, metrics)  # type: ignore[arg-type]
     return app
 

@@ -13,22 +13,19 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 from starlette.responses import RedirectResponse, Response
 
+from osprotocol._error_log import is_outage
 from osprotocol._values.problems import path_of
-from osprotocol.errors import InvalidValueError, NotSignedInError, OSProtocolError, UsageError
+from osprotocol.errors import EngineError, InvalidValueError, NotSignedInError, OSProtocolError, UsageError
 from osprotocol.protocol.http import Problem
 from osprotocol.server.console import error_page
+from osprotocol.server.console.rendering import plain_error_page
 from osprotocol.server.http.problems import error_response, http_problem, problem_response
+from osprotocol.server.outage import is_page, outage_response
 
 _SIGN_IN = "/sign-in"
-_MACHINE_PATHS = ("/api/", "/mcp", "/a2a", "/.well-known/", "/webhooks/", "/healthz", "/readyz", "/metrics", "/static/")
 _UNEXPECTED = "unexpected"
 
 _log = logging.getLogger("osprotocol.server")
-
-
-def is_page(request: Request) -> bool:
-    """Return whether a request is for an HTML page, as opposed to a path that programs and scripts call."""
-    return not request.url.path.startswith(_MACHINE_PATHS)
 
 
 async def _on_error(request: Request, error: Exception) -> Response:
@@ -39,10 +36,15 @@ async def _on_error(request: Request, error: Exception) -> Response:
         location = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
         return RedirectResponse(location, HTTPStatus.SEE_OTHER)
     if is_page(request):
-        return await error_page(request, error)
+        try:
+            return await error_page(request, error)
+        except EngineError as failure:  # the navigation needs the database
+            _log.error("%s %s: %s", request.method, request.url.path, failure)
+            return outage_response(request)
     if error.http_status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log.error("%s %s: %s", request.method, request.url.path, error)
-    return error_response(error)
+    is_scrape = request.url.path == "/metrics"
+    return outage_response(request) if is_scrape and is_outage(error) else error_response(error)
 
 
 async def _on_validation_error(request: Request, error: Exception) -> Response:
@@ -81,8 +83,9 @@ async def _on_http_exception(request: Request, error: Exception) -> Response:
 async def _on_unexpected(request: Request, error: Exception) -> Response:
     detail = f"an unexpected {type(error).__name__}; see the server's log"
     if is_page(request):
-        with suppress(Exception):  # if the page cannot be rendered, respond with a problem document
+        with suppress(Exception):  # the navigation may be what fails
             return await error_page(request, _HttpError(HTTPStatus.INTERNAL_SERVER_ERROR, detail))
+        return plain_error_page(request, "That did not work", f"The cause is {detail}.", 500)
     problem = Problem(
         type=f"urn:osprotocol:error:{_UNEXPECTED}", title="Unexpected", status=500, detail=detail, code=_UNEXPECTED
     )

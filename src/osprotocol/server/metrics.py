@@ -23,6 +23,7 @@ from osprotocol.protocol.statistics import Statistics
 from osprotocol.protocol.webhook import WebhookInfo
 from osprotocol.server.streaming.hub import Hub
 
+DATABASE_UP = "osp_database_up", "Whether the server reaches its database. At 0, this is the only metric."
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 _BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
 
@@ -115,6 +116,7 @@ class Metrics:
             ("osp_requests_open", "Open requests.", statistics.open_requests),
             ("osp_requests_oldest_wait_seconds", "Age of the oldest open request.", wait_s),
             ("osp_requests_late", "Open requests past half of the time until they expire.", decisions.late),
+            (*DATABASE_UP, 1),
             ("osp_problems", "Problems that make the server unready.", problems),
             ("osp_streams_open", "Open live streams.", self._hub.streams),
         )

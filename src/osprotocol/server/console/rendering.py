@@ -205,3 +205,14 @@ async def error_page(request: Request, error: OSProtocolError) -> HTMLResponse:
     if getattr(request.state, "principal", None) is None:
         request.state.principal = await authenticator_of(request).current_principal(request)
     return await render(request, "error.html", status=error.http_status, trouble=error_page_of(error, request.url.path))
+
+
+def plain_error_page(request: Request, title: str, text: str, status: int = 503) -> HTMLResponse:
+    """An error page that needs no database, and so has no navigation."""
+    theme, ways = request.cookies.get(THEME_COOKIE), [("", "Try again")] if request.method == "GET" else []
+    page = environment.get_template("error.html").render(
+        dict.fromkeys(("who", "fragment", "notice", "inbox_count")),
+        theme=theme if theme in _THEMES else None,
+        trouble={"title": title, "text": text, "code": status, "ways": [*ways, ("/today", "Today")]},
+    )
+    return HTMLResponse(page, status)

@@ -11,7 +11,7 @@ import asyncio
 import ipaddress
 import logging
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import AsyncExitStack
 from typing import Any
 from urllib.parse import urlsplit
@@ -69,9 +69,12 @@ ON_DISCONNECT = "osprotocol.give-up"
 _access_log = logging.getLogger("osprotocol.access")
 
 
-def install(app: FastAPI, settings: ServerSettings) -> None:
+PageFor = Callable[[Scope, str], Response | None]
+
+
+def install(app: FastAPI, settings: ServerSettings, page_for: PageFor = lambda *_: None) -> None:
     """Wrap an application, including its error handling, in the middleware. Call it last."""
-    app.middleware_stack = SecurityMiddleware(app.build_middleware_stack(), settings)
+    app.middleware_stack = SecurityMiddleware(app.build_middleware_stack(), settings, page_for=page_for)
 
 
 class SecurityMiddleware:
@@ -81,9 +84,13 @@ class SecurityMiddleware:
         app: the wrapped application.
         settings: the server's settings, which list its host names.
         request_s: the timeout of a request. Streams and files are exempt.
+        page_for: returns the page that tells a browser why its request was given up.
     """
 
-    def __init__(self, app: ASGIApp, settings: ServerSettings, request_s: float = REQUEST_S) -> None:
+    def __init__(
+        self, app: ASGIApp, settings: ServerSettings, request_s: float = REQUEST_S, page_for: PageFor = lambda *_: None
+    ) -> None:
+        self._page_for = page_for
         self._app = app
         self._settings = settings
         self._request_s = request_s
@@ -125,11 +132,14 @@ class SecurityMiddleware:
             if outgoing.status is None and not outgoing.is_abandoned:
                 # Close the connection, because a body that timed out may still be arriving.
                 headers = {"Retry-After": "5", "Connection": "close"}
-                response = http_problem(503, f"the request took longer than {self._request_s:g} s", headers)
+                why = f"request took longer than {self._request_s:g} s"
+                response = self._page_for(scope, f"The {why}.") or http_problem(503, f"the {why}")
+                response.headers.update(headers)
                 await response(scope, receive, outgoing)
         except asyncio.CancelledError:  # the server is stopping, and its grace period is over
             if outgoing.status is None:
-                await error_response(EngineClosedError())(scope, receive, outgoing)
+                response = self._page_for(scope, "The server is stopping.") or error_response(EngineClosedError())
+                await response(scope, receive, outgoing)
         finally:
             scope.pop(ON_DISCONNECT, None)
             if scope.get(_HOLDS_LARGE_LOCK):

@@ -1,7 +1,7 @@
 // Pages of this server, read by script. No HTML comes from anywhere else.
 
 import { find } from "./page.js";
-import { setState } from "./state.js";
+import { setDatabaseAway, setState } from "./state.js";
 import { localize } from "./times.js";
 
 const policy = globalThis.trustedTypes?.createPolicy("osprotocol", { createHTML: (text) => text });
@@ -15,6 +15,7 @@ export async function fragmentOf(address) {
   const url = new URL(address, location.href);
   url.searchParams.set("fragment", "1");
   const answer = await fetch(url, { signal: AbortSignal.timeout(10000) });
+  setDatabaseAway(answer.headers.has("Osp-Database"));
   const isOut = answer.redirected && new URL(answer.url).pathname === "/sign-in";
   if (isOut || answer.status === 404) {
     setState(isOut ? "out" : "gone");

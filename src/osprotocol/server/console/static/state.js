@@ -7,6 +7,7 @@ import { timeOf } from "./times.js";
 export let state = "";
 let lostAt = null;
 let held = "";
+let away = "";
 
 const words = {
   off: (since) => `The server has not answered since ${since}. Trying again… This page may be out of date.`,
@@ -22,6 +23,12 @@ export function setState(now) {
   paint();
 }
 
+export function setDatabaseAway(isAway) {
+  if (isAway === Boolean(away)) return;
+  away = isAway ? "The database is unavailable. Trying again… This page may be out of date." : "";
+  paint();
+}
+
 /** Say why a form was not sent. It stays until the page is loaded again. */
 export function hold(text) {
   held = text;
@@ -33,7 +40,7 @@ function paint() {
   if (!badge) return;
   badge.dataset.state = state;
   badge.hidden = state === "live" || state === "wait";
-  const text = held || (words[state]?.(lostAt && timeOf(lostAt)) ?? "");
+  const text = held || away || (words[state]?.(lostAt && timeOf(lostAt)) ?? "");
   banner.hidden = !text;
   banner.classList.toggle("is-held", Boolean(held));
   say(banner, text);
