@@ -27,6 +27,7 @@ from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceed
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
 from osprotocol.protocol._pauses import PauseKind
+from osprotocol.protocol._pruning import Pruned
 from osprotocol.protocol.events import BulkResult, Event, Page, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -391,16 +392,31 @@ class Client:
         older_than: float | timedelta | datetime,
         workflow: str | Workflow[..., Any] | None = None,
         label: Labels | None = None,
+        started: bool = False,
     ) -> int:
         """Delete final runs that ended before a time, or longer ago than a duration. Returns their number.
 
-        A child run is deleted with its parent, or on its own once the parent is in a later chapter.
+        A child run is deleted with its parent, or on its own once the parent is in a later chapter. The runs that
+        remain are logged with the reason: as a warning if you pass a label.
 
         Args:
             older_than: a time with a time zone, or a duration. A number is seconds.
             workflow: only runs of this workflow.
             label: only runs with these labels, as in `runs`.
+            started: also the runs that they started with `Context.start`, if those ended before that time too.
         """
+        pruned = await self._prune(older_than, workflow, label, started)
+        for left in pruned.remaining:
+            logging.getLogger("osprotocol").log(logging.WARNING if label else logging.INFO, "prune: %s", left)
+        return pruned.runs
+
+    async def _prune(
+        self,
+        older_than: float | timedelta | datetime,
+        workflow: str | Workflow[..., Any] | None,
+        label: Labels | None,
+        started: bool,
+    ) -> Pruned:
         if not isinstance(older_than, datetime | timedelta):
             seconds = older_than
             older_than = given_span(seconds, "older_than", "a datetime, a timedelta or a number of seconds")
@@ -408,18 +424,12 @@ class Client:
                 raise InvalidOptionError("older_than", f"must be at least 0 seconds, not {seconds}")
         if isinstance(older_than, datetime) and older_than.tzinfo is None:
             raise InvalidOptionError("older_than", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
-        if workflow is None and label is None:
-            return await self._engine.prune(older_than)
         only = filter_of(None, workflow, label, None)
         if label is not None and not only.labels:
             raise InvalidOptionError("label", "is empty; name a label, or leave it out to prune runs with any labels")
-        if label is not None and not isinstance(label, str | Mapping):
-            for name, _, value in (one.partition("=") for one in label):
-                if only.labels[name] != value:
-                    raise InvalidOptionError(
-                        "label", f"{name!r} has two values, but a run has one; prune once for each"
-                    )
-        return await self._engine.prune(older_than, only)
+        # An engine that was written for an earlier release need not inherit from `Engine`.
+        prune = getattr(self._engine, "prune_and_report", partial(Engine.prune_and_report, self._engine))
+        return await prune(older_than, only, started)
 
     async def backup(self, target: str | Path) -> None:
         """Copy the whole database to a new file. Workers can keep running.
@@ -541,10 +551,13 @@ def _labels(label: Labels | None) -> Mapping[str, str]:
     if label is None or isinstance(label, Mapping):
         return label or {}
     pairs = [one.partition("=") for one in ((label,) if isinstance(label, str) else label)]
-    for name, sign, _ in pairs:
+    found: dict[str, str] = {}
+    for name, sign, value in pairs:
         if not sign or not name:
             raise InvalidOptionError("label", f"{name!r} must have the form NAME=VALUE")
-    return {name: value for name, _, value in pairs}
+        if found.setdefault(name, value) != value:
+            raise InvalidOptionError("label", f"{name!r} has two values, but a run has one; use one at a time")
+    return found
 
 
 _compat.forward_old_names(__name__)

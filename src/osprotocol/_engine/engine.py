@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
@@ -13,12 +12,13 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from osprotocol import _limits
-from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
+from osprotocol._clock import Clock, SystemClock, to_datetime
 from osprotocol._engine.backend import Backend
 from osprotocol._engine.bulk import BulkAction
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.pausing import set_paused
+from osprotocol._engine.pruning import Prune
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
@@ -27,7 +27,7 @@ from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
 from osprotocol._engine.views.large_values import read_parts
-from osprotocol._engine.views.lists import RequestPage, RunPage, last_prunable_key, prunable_keys
+from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._engine.views.lookup import Find, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.queues import read_queues
@@ -50,7 +50,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._store import message_scope, messages
+from osprotocol._store import messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.published import read_state
@@ -84,6 +84,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._pruning import Pruned
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -100,7 +101,6 @@ _EVENTS_AT_ONCE = 500
 _OBSERVE_WORKERS_S = 600.0
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
-_PRUNE_AT_ONCE = 100
 _SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume, c.RetryNow)
 
 
@@ -598,28 +598,22 @@ class EmbeddedEngine:
     async def prune(
         self, older_than: datetime | timedelta, only: Filter | None = None, *, spares_kept: bool = False
     ) -> int:
+        return (await self._prune(older_than, only or Filter(), spares_kept=spares_kept)).removed
+
+    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Pruned:
+        done = await self._prune(older_than, only, finds_started=True, started=started)
+        return Pruned(runs=done.removed, remaining=await self.readers.read(done.remaining))
+
+    async def _prune(self, older_than: datetime | timedelta, only: Filter, **options: bool) -> Prune:
         self._check_open()
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self.clock.now()) - older_than
-        before, removed, who = from_datetime(older_than), 0, acting.get()
-        if who is not None:
-            who = dataclasses.replace(who, reply_key=None)  # a prune is several independent commits
         self.run_logs.flush()
-        chosen = dataclasses.replace(only or Filter(), ended_before=older_than)
-        last = await self.readers.read(partial(last_prunable_key, filter=chosen))
-        find = partial(prunable_keys, filter=chosen, dialect=self.store.dialect, last=last, limit=_PRUNE_AT_ONCE)
-        after = 0
-        while keys := await self.readers.read(partial(find, after=after, spares_kept=spares_kept)):
-            some = partial(retention.prune, keys=keys, before=before, who=who)
-            removed += await self.writer.execute(some, force_sync=True)
-            after = keys[-1]
-        await self.writer.execute(retention.forget_expired, force_sync=True)
-        while (outcome := await self.writer.execute(message_scope.forget_old, force_sync=True)) != "none":
-            if outcome == "stale":
-                await message_scope.renew(self.readers, self.writer, self.clock.now())
+        prune = Prune(self.worker, older_than, only)
+        await prune.run(**options)
         self.router.notify_deleted()
         await retention.reclaim_space(self.store, self._backend.new_thread())
-        return removed
+        return prune
 
     async def backup(self, target: Path) -> None:
         self._check_open()

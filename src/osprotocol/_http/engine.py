@@ -55,6 +55,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
+from osprotocol.protocol._pruning import Pruned
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
@@ -476,14 +477,17 @@ class HttpEngine:
     async def delete(self, run_id: str) -> None:
         await self.calls.delete(bodies.run_path(run_id))
 
-    @_asking
     async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
+        return (await self.prune_and_report(older_than, only or Filter(), False)).runs
+
+    @_asking
+    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Pruned:
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self._clock.now()) - older_than
-        only = only or Filter()
-        body = PruneBody(older_than=older_than, workflow=only.workflow, labels=dict(only.labels) or None)
-        answer = await self.calls.post("/runs/prune", bodies.body_of(body))
-        return int(answer["runs"])
+        body = PruneBody(
+            older_than=older_than, workflow=only.workflow, labels=dict(only.labels) or None, started=started or None
+        )
+        return load(Pruned, await self.calls.post("/runs/prune", bodies.body_of(body)))
 
     async def backup(self, target: Path) -> None:
         raise NotSupportedError("backup", "http", "run 'osp backup' on the server's machine")

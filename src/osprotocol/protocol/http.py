@@ -280,11 +280,13 @@ class PruneBody(Wire):
     Attributes:
         workflow: only runs of this workflow.
         labels: only runs with all of these labels.
+        started: also the runs that they started with ``ctx.start``.
     """
 
     older_than: GivenInstant
     workflow: str | None = None
     labels: dict[str, str] | None = None
+    started: bool | None = None
 
 
 class RunDetail(RunSnapshot):

@@ -23,6 +23,7 @@ _FILES = (
     "attending",
     "listing",
     "arguments",
+    "erasing",
     "journal",
     "values",
     "large",

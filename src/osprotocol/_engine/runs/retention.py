@@ -23,6 +23,7 @@ from osprotocol.errors import (
     RunNotFoundError,
     StoreError,
 )
+from osprotocol.protocol._pruning import KeptReason
 from osprotocol.protocol.run import RunStatus
 
 _TOUCHED_CHARACTERS = 32_768
@@ -68,15 +69,17 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
     transaction.audit("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
 
 
-def prune(transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None) -> int:
-    """Remove some runs that ended before an instant, with their children, and return how many runs that were.
+def prune(
+    transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None
+) -> tuple[int, dict[int, KeptReason]]:
+    """Remove some runs that ended before an instant, with their children. Return their number, and why others stay.
 
     Runs stay if another run needs them, or a webhook has yet to read their events.
     """
-    removed = len(_remove_unneeded(transaction, keys, before))
+    removed, unread = _remove_unneeded(transaction, keys, before)
     if removed:
-        transaction.audit("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
-    return removed
+        transaction.audit("runs.prune", who, None, {"runs": len(removed)}, by=operating_system_user())
+    return len(removed), {key: "webhook" if key in unread else "needed" for key in keys if key not in removed}
 
 
 def prune_outlived(transaction: Transaction, most: int) -> None:
@@ -84,11 +87,12 @@ def prune_outlived(transaction: Transaction, most: int) -> None:
     transaction.lock("outlived runs")
     keys, removed = transaction.keys("outlived_runs", transaction.now, most), set[int]()
     with transaction.isolated("cannot delete the runs whose keep= has passed"), transaction.savepoint():
-        removed = _remove_unneeded(transaction, keys, 0)
+        removed, _ = _remove_unneeded(transaction, keys, 0)
     transaction.change_many("keep_longer", ((key, transaction.now) for key in keys if key not in removed))
 
 
-def _remove_unneeded(transaction: Transaction, keys: Sequence[int], before: int) -> set[int]:
+def _remove_unneeded(transaction: Transaction, keys: Sequence[int], before: int) -> tuple[set[int], set[int]]:
+    """Return the runs that were removed, and those that stay for a webhook."""
     transaction.prefetch("family", ((key,) for key in keys))
     families = [transaction.rows("family", key) for key in keys]
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
@@ -99,7 +103,7 @@ def _remove_unneeded(transaction: Transaction, keys: Sequence[int], before: int)
     members = {key for family in ended if _needed_by(transaction, family, before) is None for key in family}
     if members:
         _remove(transaction, members)
-    return members
+    return members, set(candidates).difference(*ended)
 
 
 def forget_expired(transaction: Transaction) -> None:

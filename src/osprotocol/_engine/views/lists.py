@@ -173,6 +173,16 @@ def prunable_keys(
     return [key for (key,) in reader.rows(sql, (after, last, *values))]
 
 
+def count_and_ids(reader: Reader, filter: Filter, dialect: Dialect, also: str, most: int) -> tuple[int, list[str]]:
+    """Return how many runs match a filter and a fixed condition, and the first of their ids."""
+    where, values = conditions(filter, dialect)
+    if keys := _keys(filter):
+        where, values = [*where, f"r.key IN ({keys[0]})"], values + keys[1]
+    sql = f"SELECT count(*) OVER (), r.id FROM runs r WHERE {' AND '.join((also, *where))} ORDER BY r.key LIMIT {most}"  # noqa: S608
+    rows = reader.rows_for_display(sql, values)
+    return scalar(rows, 0), [run_id for _, run_id in rows]
+
+
 def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
     try:
         return snapshot_in(reader, reader.with_requests(row))

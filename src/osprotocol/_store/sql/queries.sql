@@ -194,6 +194,13 @@ WHERE (SELECT chapter FROM runs WHERE key = above.parent) > 1;
 WITH RECURSIVE family (key) AS (SELECT CAST(?1 AS bigint) UNION ALL SELECT r.key FROM runs r JOIN family f ON r.parent = f.key)
 SELECT key, id, ended_at FROM runs WHERE key IN (SELECT key FROM family);
 
+-- The records of `ctx.start`: see START_STEP.
+-- name: starts_by
+SELECT value FROM journal WHERE run = ? AND type = 'step.started' AND substr(name, 1, 6) = 'start ';
+
+-- name: end_of_run
+SELECT key, ended_at FROM runs WHERE id = ?;
+
 -- name: delete_run
 DELETE FROM runs WHERE key = ?;
 

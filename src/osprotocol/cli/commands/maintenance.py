@@ -61,8 +61,9 @@ async def prune(
     ],
     workflow: OfWorkflow = None,
     label: WithLabel = None,
+    started: Annotated[bool, typer.Option("--started", help="Also the runs that they started with ctx.start.")] = False,
 ) -> None:
-    """Delete old runs that have ended, with their child runs.
+    """Delete old runs that have ended, with their child runs, and say which remain.
 
     An age without a unit is seconds; in a terminal, the command then asks first.
     """
@@ -70,8 +71,10 @@ async def prune(
     async with session.connect() as client:
         if is_bare_number(older_than):
             await _confirm_seconds(session, older_than.strip())
-        count = await client.prune(older_than=before, workflow=workflow, label=label or None)
-    session.write({"runs": count}, f"{count} runs deleted")
+        pruned = await client._prune(before, workflow, label or None, started)
+    session.write(pruned if pruned.remaining else {"runs": pruned.runs}, f"{pruned.runs} runs deleted")
+    for left in () if session.json else pruned.remaining:
+        say(str(left))
 
 
 async def _confirm_seconds(session: Session, number: str) -> None:

@@ -14,6 +14,7 @@ from osprotocol import errors as e
 from osprotocol._client.bulk import ORDERED, families_in_order, ids_in_order, rejected, steer
 from osprotocol._lifecycle import commands as c
 from osprotocol.engine import Filter, acting, runs_of, to_retry
+from osprotocol.protocol._pruning import Pruned
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
 from osprotocol.protocol.http import (
@@ -184,19 +185,19 @@ async def decide(here: ScopedState, body: BulkVoteBody, one: BulkVote) -> BulkVo
     return BulkVoteResult(id=one.id, ok=True, status=request.status)
 
 
-@router.post("/runs/prune", responses=responses_of(Removed, *WRITE_ERRORS))
+@router.post("/runs/prune", responses=responses_of(Pruned, *WRITE_ERRORS))
 async def prune_runs(
     here: Here,
     who: Annotated[Principal, allow(Permission.DELETE)],
     call: Annotated[Call[PruneBody], json_body(PruneBody)],
 ) -> Response:
-    """Delete the final runs that ended before a time."""
+    """Delete the final runs that ended before a time, and report which runs remain."""
     who.check_unlimited("prune runs")
 
     async def act() -> Response:
         body = call.body
-        count = await here.client.prune(older_than=body.older_than, workflow=body.workflow, label=body.labels)
-        return reply(Removed(runs=count))
+        pruned = await here.client._prune(body.older_than, body.workflow, body.labels, bool(body.started))
+        return reply(pruned if pruned.remaining else Removed(runs=pruned.runs))
 
     return await execute_once(here, call, act, lambda _: act())
 

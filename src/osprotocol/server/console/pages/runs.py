@@ -102,7 +102,12 @@ async def _number(here: ScopedState, chosen: Filter, picture: Picture | None) ->
 
 async def _picture(request: Request, here: ScopedState, chosen: Filter, moment: datetime) -> Picture | None:
     """When these runs ended. None if none has, for a text, and for what this person may not count."""
-    if chosen.text or chosen.arguments or chosen.retrying or (chosen.status and FINAL_STATUSES.isdisjoint(chosen.status)):
+    if (
+        chosen.text
+        or chosen.arguments
+        or chosen.retrying
+        or (chosen.status and FINAL_STATUSES.isdisjoint(chosen.status))
+    ):
         return None
     end = chosen.ended_before or moment
     start = chosen.ended_after or max(chosen.started_after or end - _USUAL, end - PERIODS["30d"].length)

@@ -1,0 +1,36 @@
+"""What a prune has deleted, and what it has left."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from osprotocol.protocol._wire import Wire
+
+KeptReason = Literal["unfinished", "newer", "child", "needed", "webhook", "started"]
+
+
+class Remaining(Wire):
+    """Runs that a prune has left for the same reason.
+
+    Attributes:
+        runs: their number, without their children.
+        run_ids: the first 20. After a prune by label, all that were ``started``, which no filter finds later.
+        message: the reason in words, and what to do.
+    """
+
+    reason: KeptReason
+    runs: int
+    run_ids: tuple[str, ...]
+    message: str
+
+    def __str__(self) -> str:
+        more = f" and {self.runs - len(self.run_ids)} more" if self.runs > len(self.run_ids) else ""
+        subject = "1 run remains" if self.runs == 1 else f"{self.runs} runs remain"
+        return f"{subject} ({self.message}): {' '.join(self.run_ids)}{more}"
+
+
+class Pruned(Wire):
+    """The number of deleted runs, and the runs that remain, if any."""
+
+    runs: int
+    remaining: tuple[Remaining, ...] = ()
