@@ -19,6 +19,7 @@ from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.lookup import find_each, find_run
 from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
+from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._ids import check_id, typed_id
 from osprotocol._lifecycle.commands import Steering
@@ -166,6 +167,13 @@ class ScopedEngine:
     async def steps(self, run_id: str) -> list[StepRecord]:
         """Return a run's steps, scoped and redacted."""
         return [redact_any(self._scope.step(step), fully=self._fully) for step in await self._engine.steps(run_id)]
+
+    async def step_page(self, run_id: str, after: int, limit: int) -> tuple[list[StepRecord], str | None]:
+        """Return some of a run's steps like `steps`, and the cursor of the next ones."""
+        page = await self._engine.readers.read(
+            lambda one: step_page(one, self._find_visible(one, run_id), after, limit)
+        )
+        return [redact_any(self._scope.step(step), fully=self._fully) for step in page.items], page.next_cursor
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         """Yield events, scoped and redacted."""

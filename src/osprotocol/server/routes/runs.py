@@ -36,6 +36,7 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.auth.scoped_engine import ScopedEngine
 from osprotocol.server.http.old_clients import translate_start
 from osprotocol.server.http.openapi import READ_ERRORS, RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
 from osprotocol.server.http.responses import (
@@ -217,10 +218,21 @@ async def delete_run(run_id: str, here: Here, who: Annotated[Principal, allow(Pe
 
 
 @router.get("/runs/{run_id}/steps", responses=responses_of(Page[StepRecord], *RUN_LOOKUP_ERRORS))
-async def list_steps(run_id: str, here: Here, who: Reader) -> Response:
+async def list_steps(
+    run_id: str,
+    here: Here,
+    who: Reader,
+    limit: Annotated[
+        int | None, Query(ge=1, le=_limits.PAGE_SIZE, description="About this many on a page. Without it: all.")
+    ] = None,
+    cursor: Annotated[int, Query(ge=0, le=_limits.NUMBER, description="``nextCursor`` of the previous page.")] = 0,
+) -> Response:
     """List the steps, sleeps, requests and child runs of a run in the order in which they started."""
     update = await here.engine.get(run_id)
-    return reply_whole_items(here.engine, await here.engine.steps(update.run_id))
+    if limit is None and not cursor:
+        return reply_whole_items(here.engine, await here.engine.steps(update.run_id))
+    engine, size = ScopedEngine(here.unscoped.engine, who), limit or _limits.PAGE_SIZE_DEFAULT
+    return reply_whole_items(here.engine, *await engine.step_page(update.run_id, cursor, size))
 
 
 @router.get(

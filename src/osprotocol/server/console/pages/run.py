@@ -23,6 +23,7 @@ from osprotocol.server.console.requests.answering import answered_last, question
 from osprotocol.server.console.routing import linker, page_router, see
 from osprotocol.server.console.summaries.failure import Failure, cause_of, failure_of
 from osprotocol.server.console.summaries.headline import headline
+from osprotocol.server.console.timelines.recent import recent_timeline
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
 from osprotocol.server.eligibility import answerable
 from osprotocol.server.state import Here, ScopedState
@@ -48,14 +49,7 @@ async def _page(
     values: dict[str, str] | None = None,
 ) -> HTMLResponse:
     run, open_requests, moment = update.read(), update.requests(), now(request)
-    timeline: Timeline = await request.app.state.timelines.read(
-        here.engine,
-        run.id,
-        run.created_at,
-        after=run.chapter_event - 1,
-        fully=sees_redacted(here.who),
-        workflows=here.who.workflows,
-    )
+    timeline = await _timeline(request, here, run)
     history, link = history_for(here.who), linker(request)
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history else "timeline"
@@ -75,6 +69,7 @@ async def _page(
         alike=await _alike(here, run),
         published=decode(await here.engine.state(run.id)),
         clocks=clocks(timeline, moment),
+        skipped=timeline.skipped,
         chapter=timeline.chapter,
         chapter_began=timeline.created_at,
         chapter_page=(run.chapter_event - 1) // EVENTS_PER_PAGE + 1,
@@ -92,6 +87,23 @@ async def _page(
         notice=notice_of(request.query_params.get("done", ""), run),
         **await tab_variables(tab, request, here, run, timeline),
     )
+
+
+async def _timeline(request: Request, here: ScopedState, run: RunSnapshot) -> Timeline:
+    """Return the end of a long run if that has what the address asks for, and else the whole chapter."""
+    query = request.query_params
+    recent = None if query.get("whole") or query.get("only") else await recent_timeline(here.engine, run)
+    if recent is not None and ("step" not in query or recent.find(query["step"])):
+        return recent
+    timeline: Timeline = await request.app.state.timelines.read(
+        here.engine,
+        run.id,
+        run.created_at,
+        after=run.chapter_event - 1,
+        fully=sees_redacted(here.who),
+        workflows=here.who.workflows,
+    )
+    return timeline
 
 
 async def _failure(here: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:

@@ -22,7 +22,7 @@ class Failure:
     Attributes:
         error: the error's type and message.
         bar: the step or child run that failed the run; None if the workflow's own code raised.
-        done: the number of completed steps, which a retry does not run again.
+        done: the number of completed steps, which a retry does not run again; 0 if it is unknown.
         line: where the exception was raised, if known.
     """
 
@@ -57,7 +57,9 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
     return Failure(
         error=error_line(error.type, error.message.replace(f" (run {run.id})", "")),
         bar=bar,
-        done=sum(one.outcome == "completed" and one.kind == "step" and not one.is_superseded for one in timeline.bars),
+        done=0
+        if timeline.skipped
+        else sum(one.outcome == "completed" and one.kind == "step" and not one.is_superseded for one in timeline.bars),
         line=raised_at(traceback) if isinstance(traceback, str) else None,
     )
 

@@ -130,6 +130,7 @@ class Timeline:
     Attributes:
         event: the number of the last event applied.
         chapter: the number of the run's chapter; None for the first. Earlier chapters are discarded.
+        skipped: how many events of the chapter were left out before those of its bars.
         bars: the bars in order of their first event; `rows` sorts them by start time.
         running_steps: the steps reported as long-running, by key.
         created_at, ended_at: when the run started and ended.
@@ -138,6 +139,7 @@ class Timeline:
     def __init__(self, after: int = 0) -> None:
         self.event = after
         self.chapter: str | None = None
+        self.skipped = 0
         self.bars: list[Bar] = []
         self.attempts: list[Span] = []
         self.pauses: list[Span] = []
@@ -175,7 +177,7 @@ class Timeline:
     @property
     def attempt(self) -> int:
         """The number of the current attempt; 0 before the first."""
-        return len(self.attempts)
+        return int(self.attempts[-1].name) if self.attempts else 0
 
     @property
     def pause(self) -> Span | None:

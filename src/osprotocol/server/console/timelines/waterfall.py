@@ -175,7 +175,7 @@ def waterfall(
     bars = timeline.rows()
     shown, hidden = entries(bars, view or ViewOptions())
     start = created
-    if hidden:  # the displayed rows get the width of the omitted ones
+    if hidden or (timeline.skipped and shown):  # the displayed rows get the width of the omitted ones
         first = shown[0]
         start = min(first.bars[0].started_at if isinstance(first, Group) else first.started_at, until)
     folds = idle_stretches(timeline, start, until)
