@@ -4,7 +4,7 @@ FROM python:3.13-slim
 
 COPY pyproject.toml README.md LICENSE /tmp/osprotocol/
 COPY src /tmp/osprotocol/src
-RUN pip install --no-cache-dir '/tmp/osprotocol[server,postgres]' \
+RUN pip install --no-cache-dir '/tmp/osprotocol[server,postgres,sso,notify,slack]' \
     && rm -r /tmp/osprotocol \
     && useradd --uid 10001 --user-group --create-home --home-dir /srv/runs runs
 

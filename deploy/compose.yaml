@@ -6,6 +6,10 @@ x-osp: &osp
     context: ..
     dockerfile: deploy/Dockerfile
   restart: unless-stopped
+  # For mail, single sign-on and your own settings. Those under `environment` take precedence.
+  env_file:
+    - path: .env
+      required: false
   # Longer than OSP_GRACE plus 3 seconds.
   stop_grace_period: 30s
   depends_on:

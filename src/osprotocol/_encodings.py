@@ -6,10 +6,12 @@ import json
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
+from osprotocol import _limits
 from osprotocol.errors import InvalidOptionError
 
+_PART_BYTES = 1_048_576
 BYTE_ORDER_MARK: Final = "\ufeff"
 
 
@@ -40,14 +42,30 @@ def decode_text(data: bytes, what: str, *, otherwise: str = "utf-8") -> str:
     raise InvalidOptionError(what, f"line {line} is not {encoding[:6].upper()} text; save it as UTF-8")
 
 
-def read_text_file(path: str | os.PathLike[str], what: str) -> str:
+def read_at_most(stream: BinaryIO, what: str, most_bytes: int) -> bytes:
+    """Return all of a stream, which may have no known size. UTF-16 may take twice the bytes.
+
+    Raises:
+        InvalidOptionError: there is more.
+    """
+    parts = [stream.read(_PART_BYTES)]
+    allowed = most_bytes * (2 if is_wide(parts[0]) else 1)
+    while len(parts[-1]) == _PART_BYTES:
+        parts.append(stream.read(_PART_BYTES))
+        if sum(map(len, parts)) > allowed:
+            raise InvalidOptionError(what, f"it is over the limit of {most_bytes >> 20} MiB; split it or pass less")
+    return b"".join(parts)
+
+
+def read_text_file(path: str | os.PathLike[str], what: str, most_bytes: int = _limits.VALUE_BYTES) -> str:
     """Return the text of a file, with the line ends of any system as line feeds. `what` is the option that names it.
 
     Raises:
         InvalidOptionError: it cannot be read, or is no text.
     """
     try:
-        text = decode_text(Path(path).read_bytes(), what)
+        with Path(path).open("rb") as file:
+            text = decode_text(read_at_most(file, what, most_bytes), what)
     except InvalidOptionError as error:
         raise InvalidOptionError(what, f"cannot read {path}: {error.problem}") from None
     except (OSError, ValueError) as error:

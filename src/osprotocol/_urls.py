@@ -14,6 +14,7 @@ _SQLITE_WITH_DRIVER: Final = re.compile(r"sqlite\+(?:pysqlite|aiosqlite)://", re
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+]{0,30})://")
 _PLAIN_PATH: Final = re.compile(r"/[^/]|///|\.\.?[/\\]|[A-Za-z]:[/\\]")
 _KEYWORDS: Final = re.compile(r"(?:^|[\s;])dbname\s*=|^(?:host|user|server)\s*=.*[\s;]\w+\s*=", re.IGNORECASE)
+_VARIABLE: Final = re.compile(r"\$[{(]|(?<![^/\\\"'])\$[A-Za-z_]|\$[A-Z_]{2}|%[A-Z_]\w{2,}%|\{\{")
 _FORMS: Final = "use a path, postgresql://USER@HOST/DATABASE or http://HOST:PORT"
 
 
@@ -69,7 +70,7 @@ def path_of(address: str) -> str:
             "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading-from-0.1.md",
         )
     if driver := _SQLITE_WITH_DRIVER.match(address):
-        return _sqlalchemy_path(address[driver.end() :])
+        return _expanded(_sqlalchemy_path(address[driver.end() :]))
     if "://" in address and not address.startswith("sqlite:"):
         scheme = _SCHEME.match(address)
         problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
@@ -81,6 +82,16 @@ def path_of(address: str) -> str:
         raise InvalidOptionError("url", f"looks like a connection string, but is not a URL; {_FORMS}")
     if re.fullmatch(r"[\w.-]*[\w-]:\d+", address):
         raise InvalidOptionError("url", f"{address!r} is not a file; for a server, use http://{address}")
+    return _expanded(path)
+
+
+def _expanded(path: str) -> str:
+    """Return a path, unless a file or folder would be made that is named like a variable."""
+    rest, name = path.rstrip("/"), path
+    while name and not os.path.exists(rest):
+        rest, name = os.path.split(rest)
+        if _VARIABLE.search(name):
+            raise InvalidOptionError("url", f"{name!r:.60} looks like a variable that was not expanded; {_FORMS}")
     return path
 
 

@@ -5,8 +5,9 @@ from contextlib import suppress
 
 import pytest
 
-from osprotocol import Context, Retry, StepFailedError, workflow
+from osprotocol import Context, Retry, workflow
 from osprotocol._sqlite.reader import SqliteReader
+from osprotocol.errors import StepFailedError
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
@@ -26,7 +27,7 @@ async def plain(ctx: Context, steps: int) -> None:
 
 @workflow(name="long_mixed", retry=Retry(attempts=2, delay_ms=60_000))
 async def mixed(ctx: Context) -> None:
-    with suppress(StepFailedError):
+    with suppress(StepFailedError, ValueError):
         await ctx.step(work, -2)
     await ctx.gather(ctx.sleep(10), ctx.map(work, range(5)), ctx.sleep(5))
     await ctx.gather(ctx.wait_for_approval("go?"), ctx.run(plain, 1))

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Annotated, Any, TypeVar
 
 import typer
-from typer.core import TyperCommand
+from typer.core import TyperCommand, TyperOption
 
 from osprotocol._exit import CLEANUP_S, flush_output, process_exit
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
@@ -17,6 +17,7 @@ from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url
 
 F = TypeVar("F", bound=Callable[..., Any])
+_SELECTING = ("--workflow", "--label", "--text", "--arguments", "--failure", "--parent", "--queue", "--kind", "--run")
 
 Db = Annotated[
     list[str] | None,
@@ -107,6 +108,24 @@ def _single_address(addresses: list[str] | None) -> str | None:
     return distinct[0] if distinct else None
 
 
+class _Command(TyperCommand):
+    """Rejects a second value for an option that selects by one. Typer would keep only the last."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the command line."""
+        options = (one for one in self.params if isinstance(one, TyperOption))
+        single = [one for one in options if one.opts[0] in _SELECTING and not one.multiple]
+        if single and not ctx.resilient_parsing:
+            parser = self.make_parser(ctx)
+            for option in single:
+                parser.add_option(obj=option, opts=option.opts, dest=option.name, action="append")
+            given, _, _ = parser.parse_args(list(args))
+            for option in single:
+                if len(set(given.get(option.name or "", ()))) > 1:
+                    raise CommandError(f"{option.opts[0]} takes one value; run the command once for each")
+        return super().parse_args(ctx, args)
+
+
 def group(name: str, help: str) -> typer.Typer:
     """Register a group of subcommands and return it. Pass it to `command` as `within`."""
     subcommands = typer.Typer(
@@ -161,7 +180,7 @@ def command(name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | 
         invoke.__signature__ = signature  # type: ignore[attr-defined]
         invoke.__annotations__ = {name: one.annotation for name, one in signature.parameters.items()}
         del invoke.__wrapped__
-        within.command(name, cls=kind)(invoke)
+        within.command(name, cls=kind or _Command)(invoke)
         return function
 
     return decorate

@@ -48,6 +48,11 @@ class Session:
         return shown_url(self.address) if self.address else ""
 
     @property
+    def location(self) -> str:
+        """The absolute path of the file, or the URL without its password."""
+        return clean(self.database() or self.shown)
+
+    @property
     def is_remote(self) -> bool:
         """Whether the address is a server's: its workers execute the runs, and this process only asks."""
         return is_server(self.address or "")

@@ -6,7 +6,8 @@ import io
 import sys
 from pathlib import Path
 
-from osprotocol._encodings import BYTE_ORDER_MARK, decode_text, is_wide, read_text_file
+from osprotocol._encodings import BYTE_ORDER_MARK, decode_text, is_wide, read_at_most, read_text_file
+from osprotocol._limits import VALUE_BYTES
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError
@@ -31,10 +32,10 @@ def read_source(word: str) -> str | None:
     return text.removesuffix("\n")
 
 
-def read_file(path: str | Path, option: str, code: str = "usage") -> str:
+def read_file(path: str | Path, option: str, code: str = "usage", most_bytes: int = VALUE_BYTES) -> str:
     """Return the text of the file that an option or variable names."""
     try:
-        return read_text_file(path, option)
+        return read_text_file(path, option, most_bytes)
     except InvalidOptionError as error:
         raise CommandError(str(error), code) from None
 
@@ -50,14 +51,16 @@ def is_json_file(name: str) -> bool:
     return name.lower().endswith(".json")
 
 
-def read_stdin(*, one_line: bool = False) -> str:
+def read_stdin(*, one_line: bool = False, most_bytes: int = VALUE_BYTES) -> str:
     """Return the text of standard input; with `one_line`, without waiting for more than its first line."""
     stream = sys.stdin
     if stream is None:
         raise CommandError("standard input is closed")
     if not isinstance(stream, io.TextIOWrapper):  # a program that calls `osp` has replaced it
         return (stream.readline(_LINE_BYTES) if one_line else stream.read()).lstrip(BYTE_ORDER_MARK)
-    data = stream.buffer.readline(_LINE_BYTES) if one_line else stream.buffer.read()
+    data = (
+        stream.buffer.readline(_LINE_BYTES) if one_line else read_at_most(stream.buffer, "standard input", most_bytes)
+    )
     if one_line and is_wide(data):  # there, the byte of a line feed is only a part of a character
         data += stream.buffer.read(_LINE_BYTES)
     return decode_text(data, "standard input", otherwise=stream.encoding)

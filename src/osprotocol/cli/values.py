@@ -125,10 +125,13 @@ def retry(text: str) -> Retry:
 def labels(pairs: Sequence[str]) -> dict[str, str]:
     """``name=value`` pairs."""
     parted = [pair.partition("=") for pair in pairs]
-    for name, sign, _ in parted:
+    found: dict[str, str] = {}
+    for name, sign, value in parted:
         if not name or not sign:
             raise CommandError(f"--label: {name!r} must have the form NAME=VALUE")
-    return {name: value for name, _, value in parted}
+        if found.setdefault(name, value) != value:
+            raise CommandError(f"--label: {name!r} has two values, but a run has one")
+    return found
 
 
 def readers_mark() -> Mark:

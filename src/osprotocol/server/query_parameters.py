@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from fastapi import Request
 from fastapi.dependencies.models import Dependant
 from fastapi.routing import APIRoute
+from starlette.datastructures import QueryParams
 
-from osprotocol.errors import InvalidValueError
+from osprotocol.errors import InvalidOptionError, InvalidValueError
 
 _MAX_NAME_CHARACTERS = 40
 
@@ -30,6 +31,12 @@ def check_query(request: Request) -> None:
             (f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown
         )
         raise InvalidValueError("query of the request", problems)
+
+
+def check_one_workflow(query: QueryParams) -> None:
+    """Reject a filter with several workflows, of which only the last would count."""
+    if len(set(query.getlist("workflow"))) > 1:
+        raise InvalidOptionError("workflow", "takes one name; ask once for each")
 
 
 def _parameters(dependant: Dependant) -> Iterator[str]:

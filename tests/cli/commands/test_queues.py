@@ -57,7 +57,7 @@ def test_osp_run_says_that_a_child_waits_for_a_queue_until_its_worker_comes(fold
     with OnTerminal(folder, "run", "shop.py:upload") as following:
         following.expect("no running worker serves queue 'video'")
         with OnTerminal(folder, "worker", "shop.py", "--queue", "video") as worker:
-            worker.expect("executing runs of transcode;")
+            worker.expect("executing runs of transcode; database /")
             following.expect("video 7")
 
 

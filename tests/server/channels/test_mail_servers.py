@@ -58,3 +58,8 @@ async def test_port_465_is_encrypted_from_the_start(tmp_path: Path, monkeypatch:
 def test_a_plus_is_a_space_only_in_the_name_of_the_sender(sender: str) -> None:
     mail = Mail(settings(f"smtp://localhost?from={sender}"))
     assert mail.message("ann@example.org", letter())["From"] == "Run Bot <a+b@example.org>"
+
+
+async def test_a_refusal_has_the_explanation_of_the_mail_server() -> None:
+    async with MailServer(data_size_limit=10) as server:
+        assert "552 Error: message size exceeds" in (await send(server) or "")

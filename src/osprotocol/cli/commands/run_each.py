@@ -20,6 +20,9 @@ from osprotocol.errors import InvalidValueError, LimitExceededError
 from osprotocol.protocol.http import RunIds
 from osprotocol.workflow import Workflow
 
+_FILE_BYTES = 4 * _limits.VALUE_BYTES
+_INPUT = re.compile(rf"[^\s{BYTE_ORDER_MARK}][^\r\n]*")
+
 
 async def start_each(
     session: Session, workflow: Workflow[..., Any], file: str, words: Sequence[str], target: str
@@ -46,13 +49,17 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
     Raises:
         InvalidValueError: a line is not a valid input. The error names the line.
     """
-    text = read_stdin() if file == "-" else read_file(file, "--each")
+    text = read_stdin(most_bytes=_FILE_BYTES) if file == "-" else read_file(file, "--each", most_bytes=_FILE_BYTES)
+    if (count := sum(1 for _ in _INPUT.finditer(text))) > _limits.MANY_STARTS:
+        raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", _limits.MANY_STARTS)
     inputs = []
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
         line = line.lstrip(BYTE_ORDER_MARK)  # of files that were joined
         if not line.strip():
             continue
         what = f"line {number} of {'standard input' if file == '-' else file}"
+        if len(line) > _limits.VALUE_BYTES:
+            raise LimitExceededError(what, len(line), "VALUE_BYTES", _limits.VALUE_BYTES)
         try:
             inputs.append(workflow.parameters.dump_given(parse(line, what)))
         except InvalidValueError as error:
@@ -62,6 +69,4 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
                 for path, problem in error.problems
             )
             raise InvalidValueError(what, problems) from None
-    if len(inputs) > _limits.MANY_STARTS:
-        raise LimitExceededError(f"inputs in {file}", len(inputs), "MANY_STARTS", _limits.MANY_STARTS)
     return inputs

@@ -165,7 +165,9 @@ async def _serve(
         address = address_of(bound)
         link = await _sign_in_link(services, address) if is_loopback(bound.host) else None
         if session.json:
-            write(to_json({"address": address, "signIn": link, "workflows": workflow_names}))
+            write(
+                to_json({"address": address, "signIn": link, "workflows": workflow_names, "database": session.location})
+            )
         else:
             tell = say if log_format == Format.JSON else write
             tell(f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else ""))
@@ -173,6 +175,7 @@ async def _serve(
                 say(f"sign in with a link from 'osp user link {operating_system_user()} --address {address}'")
             elif link is not None:
                 write(f"sign in as {operating_system_user()} (once, within 10 minutes): {link}")
+            say(f"database {session.location}")
             if settings.channels:
                 say(f"sending notifications by {', '.join(one.name for one in settings.channels)}")
             say("press Ctrl-C to stop")

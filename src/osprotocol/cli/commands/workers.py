@@ -127,9 +127,10 @@ def _health_server(address: str | None) -> AbstractContextManager[HealthServer |
 
 def _announce(session: Session, served: Served, health_url: str | None) -> None:
     if session.json:
-        write(to_json({"workflows": served.workflows} | ({} if health_url is None else {"health": health_url})))
+        facts = {"workflows": served.workflows, "database": session.location}
+        write(to_json(facts | ({} if health_url is None else {"health": health_url})))
         return
-    say(f"executing runs of {', '.join(served.workflows)}; press Ctrl-C to stop")
+    say(f"executing runs of {', '.join(served.workflows)}; database {session.location}; press Ctrl-C to stop")
     if served.left_out:
         say(served.notice)
     if health_url is not None:

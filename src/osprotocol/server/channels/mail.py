@@ -17,7 +17,8 @@ from urllib.parse import unquote, unquote_plus, unquote_to_bytes, urlsplit
 
 from osprotocol._clock import to_datetime
 from osprotocol._http.address import is_loopback
-from osprotocol._invisible import has_invisible
+from osprotocol._invisible import escape_invisible, has_invisible
+from osprotocol._values.redaction import MASK, redact_text
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.settings import ChannelSettings
@@ -28,6 +29,7 @@ _EXAMPLE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
 _POLICY: Final = policy.default.clone(refold_source="none")
 _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
 """One address, without a display name or an encoded word."""
+_REPLY_CHARACTERS: Final = 200
 _TLS_PORT: Final = 465
 _CONTINUE: Final = 334
 _AUTHENTICATED: Final = 235
@@ -90,9 +92,9 @@ class Mail:
                 return f"the mail server rejects the sign-in ({error.smtp_code}); {advice}"
             return f"the mail server rejects the user name or password ({error.smtp_code})"
         except smtplib.SMTPRecipientsRefused as error:
-            return f"the mail server rejects the address ({next(iter(error.recipients.values()))[0]})"
+            return f"the mail server rejects the address ({self._reply(*next(iter(error.recipients.values())))})"
         except smtplib.SMTPResponseException as error:
-            return f"the mail server answered {error.smtp_code}"
+            return f"the mail server answered {self._reply(error.smtp_code, error.smtp_error)}"
         except _UnsupportedError as error:
             return str(error)
         except smtplib.SMTPNotSupportedError:
@@ -100,6 +102,13 @@ class Mail:
         except (smtplib.SMTPException, OSError) as error:
             reason = getattr(error, "verify_message", None) or getattr(error, "strerror", None) or type(error).__name__
             return f"no connection to the mail server ({reason})"
+
+    def _reply(self, code: int, text: bytes | str) -> str:
+        """Return a refusal in one line. It may quote the message, whose links are secret."""
+        line = " ".join((text.decode("utf-8", "replace") if isinstance(text, bytes) else text).split())
+        if self._password:
+            line = line.replace(self._password.decode("utf-8", "replace"), MASK)
+        return f"{code} {escape_invisible(redact_text(line, fully=True))[:_REPLY_CHARACTERS]}".rstrip()
 
     def _connect(self) -> smtplib.SMTP:
         server = self._open()

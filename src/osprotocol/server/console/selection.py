@@ -15,6 +15,7 @@ from osprotocol.client import filter_of
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunStatus
+from osprotocol.server.query_parameters import check_one_workflow
 
 
 class Period(NamedTuple):
@@ -65,6 +66,7 @@ def selected(asked: QueryParams, now: datetime) -> Filter:
     Raises:
         InvalidOptionError: a part of it makes no sense.
     """
+    check_one_workflow(asked)
     given = {name: asked.get(name, "").strip() for name in FIELDS}
     found = filter_of(
         [one for one in asked.getlist("status") if one] or None,

@@ -49,6 +49,7 @@ from osprotocol.server.http.responses import (
     reply_items,
     reply_whole_items,
 )
+from osprotocol.server.query_parameters import check_one_workflow
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.workflows import find_workflow
 from osprotocol.server.state import Here, ScopedState
@@ -146,6 +147,7 @@ _Instant = Annotated[AwareDatetime, BeforeValidator(_day_as_instant)]
 
 
 async def _chosen(
+    request: Request,
     status: Annotated[list[RunStatus] | None, Query(description="One or more statuses.")] = None,
     workflow: str | None = None,
     label: Annotated[list[str] | None, Query(description="``NAME=VALUE``. All labels must match.")] = None,
@@ -169,6 +171,7 @@ async def _chosen(
         str | None, Query(description="Words in the arguments. Without a time, only the last 24 hours are searched.")
     ] = None,
 ) -> Filter:
+    check_one_workflow(request.query_params)
     started, ended = (started_after, started_before), (ended_after, ended_before)
     chosen = filter_of(
         status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments or None
