@@ -27,7 +27,7 @@ from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceed
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
 from osprotocol.protocol._pauses import PauseKind
-from osprotocol.protocol._pruning import Pruned
+from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol.events import BulkResult, Event, Page, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -416,7 +416,7 @@ class Client:
         workflow: str | Workflow[..., Any] | None,
         label: Labels | None,
         started: bool,
-    ) -> Pruned:
+    ) -> Removed:
         if not isinstance(older_than, datetime | timedelta):
             seconds = older_than
             older_than = given_span(seconds, "older_than", "a datetime, a timedelta or a number of seconds")
@@ -556,7 +556,9 @@ def _labels(label: Labels | None) -> Mapping[str, str]:
         if not sign or not name:
             raise InvalidOptionError("label", f"{name!r} must have the form NAME=VALUE")
         if found.setdefault(name, value) != value:
-            raise InvalidOptionError("label", f"{name!r} has two values, but a run has one; use one at a time")
+            raise InvalidOptionError(
+                "label", f"{name!r} has two values, but a run has one; list, change or prune once for each"
+            )
     return found
 
 

@@ -22,7 +22,7 @@ from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError, NotSupportedError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
-from osprotocol.protocol._pruning import Pruned
+from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -445,11 +445,11 @@ class Engine(Protocol):
         With `only`, remove just the runs with its workflow and labels.
         """
 
-    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Pruned:
+    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
         """As `prune`, with what remains. With `started`, also remove the runs that these have started."""
         if started:
             raise NotSupportedError("pruning started runs", self.name, "delete them by their ids")
-        return Pruned(runs=await (self.prune(older_than) if only == Filter() else self.prune(older_than, only)))
+        return Removed(runs=await (self.prune(older_than) if only == Filter() else self.prune(older_than, only)))
 
     async def backup(self, target: Path) -> None:
         """Copy everything while work goes on."""

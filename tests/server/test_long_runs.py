@@ -7,7 +7,7 @@ import pytest
 
 from osprotocol import Context, Retry, workflow
 from osprotocol._sqlite.reader import SqliteReader
-from osprotocol.errors import StepFailedError
+from osprotocol.errors import RunFailedError, StepFailedError
 from tests.server.security.world import world
 
 pytestmark = pytest.mark.slow
@@ -63,6 +63,9 @@ async def test_a_long_run_shows_its_end_and_reads_no_more_than_a_short_one(monke
 
     async with world() as made, made.http("operator") as http:
         short, long = [await made.start("operator", "long_plain", steps) for steps in (500, 2_100)]
+        for run_id in (short, long):
+            with pytest.raises(RunFailedError):
+                await (await made.client.get(run_id)).result
         monkeypatch.setattr(SqliteReader, "rows_for_display", counted)
 
         async def rows_read(path):

@@ -84,7 +84,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder, whole_bytes
-from osprotocol.protocol._pruning import Pruned
+from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -600,9 +600,9 @@ class EmbeddedEngine:
     ) -> int:
         return (await self._prune(older_than, only or Filter(), spares_kept=spares_kept)).removed
 
-    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Pruned:
+    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
         done = await self._prune(older_than, only, finds_started=True, started=started)
-        return Pruned(runs=done.removed, remaining=await self.readers.read(done.remaining))
+        return Removed(runs=done.removed, remaining=await self.readers.read(done.remaining))
 
     async def _prune(self, older_than: datetime | timedelta, only: Filter, **options: bool) -> Prune:
         self._check_open()

@@ -55,7 +55,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 from osprotocol.protocol._previews import Holder
-from osprotocol.protocol._pruning import Pruned
+from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
@@ -481,13 +481,13 @@ class HttpEngine:
         return (await self.prune_and_report(older_than, only or Filter(), False)).runs
 
     @_asking
-    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Pruned:
+    async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self._clock.now()) - older_than
         body = PruneBody(
             older_than=older_than, workflow=only.workflow, labels=dict(only.labels) or None, started=started or None
         )
-        return load(Pruned, await self.calls.post("/runs/prune", bodies.body_of(body)))
+        return load(Removed, await self.calls.post("/runs/prune", bodies.body_of(body)))
 
     async def backup(self, target: Path) -> None:
         raise NotSupportedError("backup", "http", "run 'osp backup' on the server's machine")

@@ -29,8 +29,12 @@ class Remaining(Wire):
         return f"{subject} ({self.message}): {' '.join(self.run_ids)}{more}"
 
 
-class Pruned(Wire):
-    """The number of deleted runs, and the runs that remain, if any."""
+class Removed(Wire):
+    """The number of runs that were deleted, or taken away from a worker.
+
+    Attributes:
+        remaining: what a prune has left; omitted if that is nothing.
+    """
 
     runs: int
     remaining: tuple[Remaining, ...] = ()

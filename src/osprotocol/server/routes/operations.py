@@ -14,8 +14,7 @@ from osprotocol import errors as e
 from osprotocol._client.bulk import ORDERED, families_in_order, ids_in_order, rejected, steer
 from osprotocol._lifecycle import commands as c
 from osprotocol.engine import Filter, acting, runs_of, to_retry
-from osprotocol.protocol._pruning import Pruned
-from osprotocol.protocol._wire import Wire
+from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
 from osprotocol.protocol.http import (
     BulkBody,
@@ -44,10 +43,8 @@ T = TypeVar("T")
 _AT_ONCE = 20
 
 
-class Removed(Wire):
-    """The number of runs that were deleted, or taken away from a worker."""
-
-    runs: int
+def _reply_removed(removed: Removed) -> Response:
+    return reply(removed.model_dump_json(by_alias=True, exclude_defaults=True).encode())
 
 
 async def each(names: Iterable[str], who: Principal, act: Callable[[str], Awaitable[T]]) -> list[T]:
@@ -185,7 +182,7 @@ async def decide(here: ScopedState, body: BulkVoteBody, one: BulkVote) -> BulkVo
     return BulkVoteResult(id=one.id, ok=True, status=request.status)
 
 
-@router.post("/runs/prune", responses=responses_of(Pruned, *WRITE_ERRORS))
+@router.post("/runs/prune", responses=responses_of(Removed, *WRITE_ERRORS))
 async def prune_runs(
     here: Here,
     who: Annotated[Principal, allow(Permission.DELETE)],
@@ -197,7 +194,7 @@ async def prune_runs(
     async def act() -> Response:
         body = call.body
         pruned = await here.client._prune(body.older_than, body.workflow, body.labels, bool(body.started))
-        return reply(pruned if pruned.remaining else Removed(runs=pruned.runs))
+        return _reply_removed(pruned)
 
     return await execute_once(here, call, act, lambda _: act())
 
@@ -221,9 +218,9 @@ async def evict_worker(
     """Take all runs away from a worker that hangs."""
 
     async def act() -> Response:
-        return reply(Removed(runs=await here.client.evict(worker_id)))
+        return _reply_removed(Removed(runs=await here.client.evict(worker_id)))
 
     async def again(_: str | None) -> Response:
-        return reply(Removed(runs=0))
+        return _reply_removed(Removed(runs=0))
 
     return await execute_once(here, call, act, again)
