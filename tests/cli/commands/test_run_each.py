@@ -24,7 +24,7 @@ def test_each_line_of_a_file_starts_a_run(osp: Osp, folder: Path) -> None:
         ('"a"\n{"wrd": "b"}\n', (), "line 2 of rows.jsonl"),
         ('"a"\nb\n', (), "line 2 of rows.jsonl"),
         ('"a"\n', ("x",), "remove 'x'"),
-        ("1\n" * (_limits.MANY_STARTS + 1), (), "line 1 of rows.jsonl"),
+        ("1\n" * _limits.MANY_STARTS, (), "line 1 of rows.jsonl"),
         ('"a"\n' * (_limits.MANY_STARTS + 1), (), "MANY_STARTS"),
     ],
 )
