@@ -39,13 +39,22 @@ def _provider(tmp_path, monkeypatch):
         yield
 
 
+async def answer_when_parked(execution, decision="approve"):
+    """Each answer leads to a replay, by code that streams."""
+    async for event in execution.events():
+        for request in (await execution.refresh()).requests if event.type == "run.parked" else ():
+            assert request.kind != "attention", request.prompt
+            program.code.options = {"stream": "events"}
+            await (request.approve() if request.prompt == LAST else program.answer(request, decision))
+    await execution.result
+
+
 @pytest.mark.parametrize(("decision", "told"), [("approve", "done"), ("reject", "Paid in full.")])
 @pytest.mark.parametrize("adapter", ADAPTERS)
 async def test_a_call_precedes_its_request_and_its_result_follows(adapter, decision, told):
     async with testing.connect(always_park=True):
         execution = await clerk.start(adapter)
-        await execution.attend(lambda one: one.approve() if one.prompt == LAST else program.answer(one, decision))
-        await execution.result
+        await answer_when_parked(execution, decision)
         items = await read(execution)
     assert "".join(one.data for one in items if isinstance(one.data, str)) == "Bye."
     data = [one.data if one.kind == "part" else {"type": one.kind} for one in items if isinstance(one.data, dict)]
@@ -55,3 +64,32 @@ async def test_a_call_precedes_its_request_and_its_result_follows(adapter, decis
     assert " ".join(one["type"] for one in rest) == "tool_call request outcome tool_result request outcome end"
     assert (call["arguments"], call["id"], call["tool"]) == ({"amount": 300}, result["id"], result["tool"])
     assert told in result["result"]
+
+
+@pytest.mark.parametrize("adapter", ["openai", "pydantic-ai", "langchain", "langgraph"])
+async def test_a_deploy_may_turn_streaming_on_while_a_run_waits(adapter):
+    program.code.options = {}
+    async with testing.connect(always_park=True):
+        execution = await clerk.start(adapter)
+        await answer_when_parked(execution)
+        assert "".join(one.data for one in await read(execution) if isinstance(one.data, str)) == "Bye."
+
+
+@pytest.mark.parametrize("cancels", [True, False], ids=["cancel", "break"])
+async def test_a_streamed_run_that_the_code_leaves_early_is_replayed(cancels):
+    async def leave(ctx):
+        agent = agents.Agent("clerk", model="first", tools=[*map(agents.function_tool, program.code.tools)])
+        result = run_streamed(ctx, agent, "Go.", policy={"*": program.ASK})
+        async for event in result.stream_events():
+            if event.type == "raw_response_event":
+                if not cancels:
+                    break
+                result.cancel()
+        return result.final_output
+
+    @workflow(name="leaving-clerk")
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval(LAST, payload=await ctx.host(leave(ctx)))
+
+    async with testing.connect(always_park=True):
+        await answer_when_parked(await flow.start())
