@@ -173,6 +173,9 @@ bench-growth: setup ## Measure PostgreSQL with a million runs, beside one with a
 bench-many: setup ## Measure many starts, a long line under a limit, and messages beside votes
 	$(BIN)/python benchmarks/automation.py
 
+bench-calls: setup ## Measure calls beside one-step runs, and count lost calls, on SQLite and PostgreSQL
+	$(BIN)/python benchmarks/calls.py
+
 bench-processes: setup ## Measure steps in processes beside steps in threads
 	$(BIN)/python benchmarks/processes.py
 
