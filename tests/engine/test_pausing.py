@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from osprotocol import Context, connect, task, testing, workflow
+from osprotocol import Context, connect, step, task, testing, workflow
 from osprotocol.errors import InvalidNameError
 from tests.patience import PATIENCE_S
 from tests.services.opening import services_of
@@ -75,3 +75,26 @@ async def test_a_misspelled_name_gets_a_warning(caplog):
             await client.pause_queue("mail,urgent")
     assert "no running worker has workflow 'pausing_mial'" in caplog.text
     assert "queue 'mial' was not paused" in caplog.text
+
+
+@step(at_most_once=True)
+async def charge() -> None: ...
+
+
+@workflow(name="pausing_charges")
+async def charges(ctx: Context) -> None:
+    for _ in range(40):
+        await ctx.step(charge)
+
+
+async def test_a_step_whose_start_is_being_recorded_is_not_interrupted():
+    async with testing.connect() as client:
+        run = await charges.start()
+        for turns in range(12):
+            await client.pause_workflow(charges)
+            await client.resume_workflow(charges)
+            for _ in range(turns):
+                await asyncio.sleep(0)
+        await client.clock.settle()
+        assert not (await run.refresh()).requests
+        await run.result

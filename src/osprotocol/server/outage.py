@@ -11,7 +11,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._tasks import start_task
-from osprotocol.errors import OSProtocolError
+from osprotocol.errors import OSProtocolError, StoreError
 from osprotocol.server.console.rendering import plain_error_page
 from osprotocol.server.metrics import CONTENT_TYPE, DATABASE_UP
 
@@ -86,6 +86,7 @@ class DatabaseWatch:
         await asyncio.sleep(_SLOW_S)
         while await self._is_reachable():  # noqa: ASYNC110 - nothing announces an outage
             await asyncio.sleep(_SLOW_S)
+        self._engine.writer.errors.report("cannot serve pages and metrics", StoreError("the database", "no answer"))
         limit.reschedule(0)
 
     async def _is_reachable(self) -> bool:

@@ -22,6 +22,7 @@ def run_id(osp: Osp) -> str:
 def test_one_command_pauses_and_one_resumes(osp: Osp, run_id: str, kind: str, name: str) -> None:
     assert osp(kind, "pause", name).out == f"{kind} {name} paused\n"
     assert f"osp {kind} resume {name}" in osp("show", run_id).out
+    assert "is paused" in osp("run", "oncall.py:ship", "1", "--detach").err
     osp(kind, "resume", name)
     assert "is paused" not in osp("show", run_id).out
 

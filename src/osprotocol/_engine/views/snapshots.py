@@ -16,6 +16,7 @@ from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.versions import Peer, jammed_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._text.status import describe_pause
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
@@ -54,6 +55,11 @@ class StoredUpdate(Update):
     def keep(self, reader: Reader) -> None:
         """Read and cache the snapshot now, and use another reader for all later reads."""
         self._kept, self._reader = self.read(), reader
+
+    async def preload(self, readers: ReaderPool) -> None:
+        """Read and cache the snapshot off the event loop, which a server that hangs would block."""
+        if self._kept is None and not self.is_damaged:
+            self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self._state).read())
 
     def read(self) -> RunSnapshot:
         if self._kept is not None:

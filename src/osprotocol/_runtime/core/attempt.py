@@ -357,7 +357,7 @@ class Attempt:
         return (
             self.stopping
             or self._is_run_held
-            or self.is_paused
+            or (self.is_paused and not branch.is_starting)
             or self.spreading_cancels > 0
             or (self.state.cancel != "none" and self._must_cancel())
             or (branch.group is not None and branch.may_be_stopped)

@@ -36,6 +36,7 @@ class Branch:
         operation: the name of the last operation that this code has called.
         handles_cancel: it was stopped, and that operation is inside a block that cleans up.
         is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
+        is_starting: the start of its step is being committed. If that step were held now, it would look interrupted.
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
@@ -52,6 +53,7 @@ class Branch:
         "is_foreign",
         "is_joining",
         "is_shielded",
+        "is_starting",
         "is_withdrawn",
         "last_wait",
         "marks",
@@ -70,7 +72,7 @@ class Branch:
         self.count = 0
         self.code: Any = None
         self.operation = self.cancelled_at = ""
-        self.handles_cancel = self.is_shielded = False
+        self.handles_cancel = self.is_shielded = self.is_starting = False
         self.hosted: Hosted | None = None
         self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
         self.step: StepRef | None = None

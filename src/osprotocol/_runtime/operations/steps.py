@@ -287,6 +287,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
 
 async def _record_start(call: StepCall, slots: Slots | None) -> None:
     """Commit the start of the step before it executes."""
+    call.branch.is_starting = True
     try:
         call.attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
         await call.attempt.pass_boundary(call.branch, durable=True)
@@ -294,6 +295,8 @@ async def _record_start(call: StepCall, slots: Slots | None) -> None:
         if slots is not None:
             slots.release()
         raise
+    finally:
+        call.branch.is_starting = False
 
 
 async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: BaseException | None = None) -> NoReturn:

@@ -12,6 +12,7 @@ import typer
 
 from osprotocol._definition.parameters import Arguments, named_by_shape
 from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
+from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
@@ -138,8 +139,9 @@ async def run(
                 if options.queue is None and workflow.queue not in (queues or (DEFAULT_QUEUE,)):
                     advice = f"to execute it here, add --queue {workflow.queue}"
                     say(f"run {execution.id} is for the workers of queue {workflow.queue!r}; {advice}")
-            if not quiet and not session.json and not is_worker and execution.snapshot.stuck:
-                say(f"run {execution.id} is waiting: {clean(execution.snapshot.stuck)}")
+            stuck = None if quiet or session.json else execution.snapshot.stuck
+            if stuck and (not is_worker or is_pause(stuck)):
+                say(f"run {execution.id} is waiting: {clean(stuck)}")
             display = Display() if quiet or session.json else (Bar() if session.interactive else Lines())
             follower = Follower(session, client, execution, interrupts, display, target, scripted_answers, wait)
             try:
@@ -199,7 +201,9 @@ async def _detach(session: Session, workflow: Workflow[..., Any], arguments: Arg
         execution = await client.start(workflow, *arguments[0], **arguments[1])
         snapshot = execution.snapshot
     session.write(snapshot, snapshot.id)
-    if snapshot.stuck and not session.is_remote:
+    if is_pause(snapshot.stuck):
+        say(clean(snapshot.stuck))
+    elif snapshot.stuck and not session.is_remote:
         problem, options = "has this workflow", ""
         if (queue := workflow.run_options.queue or workflow.queue) != DEFAULT_QUEUE:
             problem, options = f"serves queue {queue!r}", f" --queue {queue}"

@@ -17,7 +17,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.lookup import find_each, find_run
-from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in
+from osprotocol._engine.views.snapshots import StoredUpdate, prefetch_snapshots, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
@@ -103,6 +103,8 @@ class ScopedEngine:
         Raises:
             RunNotFoundError: its run is hidden from the principal.
         """
+        if isinstance(update, StoredUpdate) and not self._engine.store.is_local:
+            await update.preload(self._engine.readers)
         if self._who.workflows is None:
             visible: Update = redact_any(update, fully=self._fully)
             return visible

@@ -64,6 +64,9 @@ function badgeSoon() {
 
 on("visibilitychange", () => !document.hidden && isWanted && refreshSoon());
 
+// No event announces a pause, a growing wait or a database that is away.
+if ("watch" in main.dataset) setInterval(refreshSoon, 10000);
+
 onEvents((events) => {
   const { live, run } = main.dataset;
   const isOurs = live === "all" || (live === "run" && (!events.length || events.some(({ runId }) => runId === run)));
