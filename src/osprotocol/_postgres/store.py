@@ -39,6 +39,8 @@ from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
+_TURNS_S: Final = 1.0
+"""How long commits take turns with other processes after one of them had to give way."""
 _TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
 _RESTING_BEAT_S: Final = 15.0
@@ -80,6 +82,7 @@ class Store(Follower):
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
+        self._takes_turns_until_s = 0.0
         self._readings: list[PostgresReader] = []
         first = self._new_connection()
         try:
@@ -207,6 +210,7 @@ class Store(Follower):
                     connection, self.address.schema, self._keys, self.owned, self.clock.now()
                 )
                 transaction.may_assume, is_sent = may_assume, False
+                transaction.takes_turn = monotonic_s() < self._takes_turns_until_s
                 try:
                     connection.keep_plans()
                     if was_cancelled:
@@ -229,7 +233,9 @@ class Store(Follower):
                 except WrongAssumptionError:
                     may_assume = False
                 except (*_COLLISIONS, *CANCELLED) as error:
-                    if isinstance(error, CANCELLED):
+                    if isinstance(error, errors.LockNotAvailable) and transaction.may_give_way:
+                        self._takes_turns_until_s = monotonic_s() + _TURNS_S
+                    elif isinstance(error, CANCELLED):
                         log_repeat(self.address.shown, "commit", error)
                         was_cancelled = True
                     with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
