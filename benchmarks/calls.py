@@ -45,11 +45,11 @@ async def serve(ctx: Context) -> None:
 
 @workflow(name="collect", limit=Limit(1, key=lambda user: user, when_full="join"))
 async def collect(ctx: Context, user: int) -> list[int]:
-    """Ends after five notes, or after 20 ms without one."""
+    """Ends after five notes, or after 50 ms without one."""
     notes: list[int] = []
     with suppress(InputExpiredError):
         while len(notes) < 5:
-            call = await ctx.wait_for_call("note", int, timeout=0.02)
+            call = await ctx.wait_for_call("note", int, timeout=0.05)
             notes.append(call.value)
             call.reply()
     return notes

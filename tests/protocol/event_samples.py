@@ -455,12 +455,13 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"name": "cart", "data": {"value": ["tea"]}},
         ),
         "call.answered": Sample(
-            "The call `name` is over. Only its caller gets the reply.",
+            "The call `name` is over.",
             {
                 "message": "the number of the call",
                 "outcome": "`replied`, `rejected`, `invalid`, `ended` or `withdrawn`",
+                "value": "the reply, or the reason",
             },
-            {"name": "add", "data": {"message": 7, "outcome": "replied"}},
+            {"name": "add", "data": {"message": 7, "outcome": "replied", "value": 1}},
         ),
         "run.near-limit": Sample(
             "The run has 80 % of the events that it may have.",

@@ -179,7 +179,7 @@ class EmbeddedEngine:
             on_deleted=self._key_by_id.clear,
         )
         self.store.interest = self.router
-        self._messenger = Messenger(self.readers, self.writer, self.router, self.clock, self._check_open)
+        self._messenger = Messenger(self.store, self.readers, self.writer, self.router, self.clock, self._check_open)
         self.database = Database(
             self.store,
             self.readers,

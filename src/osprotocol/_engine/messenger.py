@@ -13,10 +13,11 @@ from osprotocol._clock import Clock, loop_s
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._error_log import ErrorLog
-from osprotocol._lifecycle.calls import ANSWERED
+from osprotocol._lifecycle.calls import ANSWERED, is_answer_to
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import message_scope, messages
+from osprotocol._store.interface import Store
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
@@ -35,19 +36,24 @@ class _Waiter:
     Attributes:
         number: of the call's message.
         seen: the last event of the run that is known not to answer it.
+        answer: set if an update had it, which saves a read.
     """
 
     def __init__(self) -> None:
         self.wakeup = asyncio.Event()
         self.number: int | None = None
         self.seen = 0
+        self.answer: str | None = None
 
     def on_update(self, update: Update | None) -> None:
         if not isinstance(update, StoredUpdate) or update.status.is_final or update.may_rewind:
             self.wakeup.set()
             return
-        answered = (decode(one.value)["message"] for one in update.records if one.type == ANSWERED)
-        if update.event - len(update.records) > self.seen or self.number in answered:
+        answers = (one.value for one in update.records if one.type == ANSWERED and one.value)
+        own = next((text for text in answers if is_answer_to(text, self.number)), None)
+        if own is not None and decode(own)["outcome"] != "withdrawn":
+            self.answer = str(own)
+        if own is not None or update.event - len(update.records) > self.seen:
             self.wakeup.set()
         self.seen = max(self.seen, update.event)
 
@@ -56,6 +62,7 @@ class _Waiter:
 class Messenger:
     """Sends for one engine. Each message must have a sender, and each call an id."""
 
+    store: Store
     readers: ReaderPool
     writer: Writer
     router: ChangeRouter
@@ -115,10 +122,11 @@ class Messenger:
             state = transaction.state_if_any(key)
             if state is None:
                 raise RunNotFoundError(run_id)
-            waiter.seen = state.event
+            waiter.seen, waiter.answer = state.event, None
             waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
             return state, is_new
 
+        failovers = self.store.failovers
         (state, must_wait), was_read = await self._commit(call, send), False
         number = waiter.number
         while number is not None:
@@ -126,6 +134,8 @@ class Messenger:
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(deadline):
                         await waiter.wakeup.wait()
+                if waiter.answer is not None and self.store.failovers == failovers:  # else numbers may be reused
+                    return waiter.answer
             is_late = deadline is not None and loop_s(asyncio.get_running_loop()) >= deadline
             waiter.wakeup.clear()
             self.check_open()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from osprotocol._values.json import encode
 from osprotocol._values.large import with_last_field
 
 Outcome = Literal["replied", "rejected", "invalid", "ended", "withdrawn"]
@@ -14,11 +13,11 @@ SUFFIX: Final = "()"
 """Follows the name of a call in its message. No other message can have such a name."""
 
 
-def answer_text(outcome: Outcome, value: str) -> str:
-    """Return what the message of a call keeps. `value` is JSON of the reply, or of the reason why there is none."""
-    return with_last_field(f'{{"outcome":"{outcome}","value":', value)
+def answer_text(message: int, outcome: Outcome, value: str = "null") -> str:
+    """Return an answer, for its event and its message. `value` is JSON of the reply, or of why there is none."""
+    return with_last_field(f'{{"message":{message},"outcome":"{outcome}","value":', value)
 
 
-def answered_data(message: int, outcome: Outcome) -> str:
-    """Return the data of the event `ANSWERED`."""
-    return encode({"message": message, "outcome": outcome})
+def is_answer_to(text: str, message: int | None) -> bool:
+    """Return whether an answer is for that message, without parsing its value."""
+    return text.startswith(f'{{"message":{message},', text[0] == " ")

@@ -10,7 +10,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._store.message_scope import prefetch_scopes, scope_of
+from osprotocol._store.message_scope import Scope, prefetch_scopes, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
 from osprotocol._store.transaction import LogRow, Transaction
@@ -64,8 +64,7 @@ def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS)
 
 
 def _store(transaction: Transaction, message: Message, by: str) -> int:
-    topic, event = topic_of(message.name, message.key), transaction.keys("last_event")[0]
-    row = topic, message.value, by, transaction.now, event, int(message.is_shared)
+    row = topic_of(message.name, message.key), message.value, by, transaction.now, int(message.is_shared)
     first, second = (None, None) if message.id is None else _ids_of(message)
     return (transaction.keys("add_message", first, *row) or transaction.keys("add_message", second, *row))[0]
 
@@ -134,7 +133,7 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
     transaction.execute("withdraw_message", number)
     transaction.release_values({digest for (digest,) in transaction.rows("delete_uses", -number)})
     if not state.is_final:
-        note = calls.answered_data(number, "withdrawn")
+        note = calls.answer_text(number, "withdrawn")
         transaction.apply(key, c.Note(calls.ANSWERED, note, name=name))  # another caller may wait with the same id
     return True
 
@@ -147,18 +146,18 @@ def _is_repetition(transaction: Transaction, state: RunState, message: Message) 
     return any(_was_sent(transaction, message._replace(key=source), until) for source, until in sources)
 
 
-def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
+def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int, *, is_first: bool) -> bool:
     """Open a run's wait for a message, and deliver the oldest one that the run has not consumed.
 
     The run has consumed all messages of that topic up to `after`. Returns whether it put one back, so that this no
-    longer holds.
+    longer holds. `is_first` says that the run has never waited at this position.
     """
     assert command.topic is not None
     transaction.lock(command.topic)
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
     # A retry waits again for the message that it consumed at this position.
-    has_returned = transaction.execute("return_messages", key, request.position) > 0
+    has_returned = not is_first and transaction.execute("return_messages", key, request.position) > 0
     _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)
     return has_returned
 
@@ -241,7 +240,8 @@ def _to_count(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple
 
 
 def _deliver_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
-    scope, (name, awaited_key) = scope_of(transaction, state), decode(request.topic)
+    name, awaited_key = decode(request.topic)
+    scope = Scope(0) if after and state.origin is None else scope_of(transaction, state)  # `after` is in its scope
     for key, until in scope.keys(state, awaited_key):
         among = topic_of(name, key), scope.since, until
         while rows := transaction.rows("next_message", *among, state.key, state.event - _EVENTS_BACK, after):
@@ -271,7 +271,7 @@ def _deliver(
     deliver = c.Deliver(request.id, by, value, message, sent)
     if _has_expired(request, transaction.now) or not transaction.try_apply(request.run, deliver):
         return False
-    transaction.execute("take_message", request.run, message, request.position)
+    transaction.change_many("take_message", [(request.run, message, request.position)])
     return True
 
 
@@ -285,9 +285,10 @@ def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
 def _log_skipped(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
     transaction.execute("take_message", request.run, message, None)
     if (name := request.prompt.removesuffix(calls.SUFFIX)) != request.prompt:
-        transaction.apply(request.run, c.Note(calls.ANSWERED, calls.answered_data(message, "invalid"), name=name))
+        answer = calls.answer_text(message, "invalid", encode(problem))
+        transaction.apply(request.run, c.Note(calls.ANSWERED, answer, name=name))
         transaction.keep()
-        answer_call(transaction, request.run, name, message, calls.answer_text("invalid", encode(problem)))
+        answer_call(transaction, request.run, name, message, answer)
         return
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
     transaction.log(

@@ -4,6 +4,7 @@ import pytest
 from pydantic import BaseModel, Field
 
 from osprotocol import Context, workflow
+from osprotocol._values.redaction import MASK
 from osprotocol.server.routes import conversation
 from tests.server.routes.samples import call
 from tests.server.security.world import world
@@ -55,3 +56,12 @@ async def test_a_pending_call_stays_for_its_repetition(monkeypatch):
         await made.client.clock.settle()
         second = await call(made, "operator", "POST", f"/runs/{run}/calls", json={"name": "next", "id": first["id"]})
         assert (first["pending"], second.json()["result"]) == (True, 1)
+
+
+async def test_viewers_see_no_reply():
+    async with world() as made:
+        execution = await made.client.get(await made.start("operator", "api-wallet", {}))
+        await execution.send("go")
+        await execution.call("next")
+        events = (await call(made, "viewer", "GET", f"/runs/{execution.id}/events")).json()["items"]
+        assert [one["data"]["value"] for one in events if one["type"] == "call.answered"] == [MASK]

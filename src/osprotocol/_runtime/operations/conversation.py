@@ -11,7 +11,7 @@ from typing import Any
 
 from osprotocol._ids import check_name
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text, answered_data
+from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -105,8 +105,8 @@ def end_open_calls(attempt: Attempt) -> None:
 
 
 def _write_answer(name: str, number: int, outcome: Outcome, text: str, attempt: Attempt) -> None:
-    record = c.Record(attempt.epoch, (c.Entry(ANSWERED, None, name, value=answered_data(number, outcome)),))
-    answer = answer_text(outcome, _storable(attempt, text))
+    answer = answer_text(number, outcome, _storable(attempt, text))
+    record = c.Record(attempt.epoch, (c.Entry(ANSWERED, None, name, value=answer),))
 
     def write(transaction: Transaction) -> None:
         transaction.apply(attempt.key, record)

@@ -386,7 +386,9 @@ class _MessageCall(_InputCall):
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
         attempt, replay = self.attempt, self.attempt.replay
-        if messages.wait_for(transaction, attempt.key, command, replay.message_cursors.get(command.topic or "", 0)):
+        after = replay.message_cursors.get(command.topic or "", 0)
+        is_first = not replay.retry_event and self.position not in replay.recorded
+        if messages.wait_for(transaction, attempt.key, command, after, is_first=is_first):
             replay.message_cursors = {}
         self.message_cursors = replay.message_cursors
 

@@ -25,6 +25,11 @@ SELECT (SELECT ifnull(max(id), 0) FROM journal),
 -- name: last_event
 SELECT ifnull(max(id), 0) FROM journal;
 
+-- name: add_message
+INSERT INTO messages (sent_as, topic, value, by, at, event, is_shared)
+VALUES (?, ?, ?, ?, ?, (SELECT ifnull(max(id), 0) FROM journal), ?)
+ON CONFLICT (sent_as) DO NOTHING RETURNING key;
+
 -- name: journal_row
 SELECT id, run, number, checksum FROM journal WHERE id = ?;
 
@@ -87,7 +92,7 @@ ORDER BY number;
 -- name: heads_of_run
 SELECT number, at, type, status, position, name, started_at,
        CASE WHEN type IN ('run.started', 'run.continued', 'run.completed', 'step.completed', 'request.completed',
-         'request.changed', 'value.recorded', 'state.published') THEN NULL
+         'request.changed', 'value.recorded', 'state.published', 'call.answered') THEN NULL
             WHEN type = 'child.completed' AND json_valid(value) THEN json_object('status', value ->> '$.status')
             ELSE value END, title
 FROM journal WHERE run = ? AND number > ? ORDER BY number LIMIT ?;

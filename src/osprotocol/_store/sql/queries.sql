@@ -444,10 +444,6 @@ SELECT hash FROM audit WHERE id = ?;
 -- name: waits_for
 SELECT {requests} FROM requests WHERE topic = ? AND /* indexed */ (topic IS NOT NULL) AND status = 'open' ORDER BY key;
 
--- name: add_message
-INSERT INTO messages (sent_as, topic, value, by, at, event, is_shared) VALUES (?, ?, ?, ?, ?, ?, ?)
-ON CONFLICT (sent_as) DO NOTHING RETURNING key;
-
 -- name: next_message
 SELECT key, value, by, at, (
   SELECT j.number FROM journal j WHERE j.run = ?4 AND j.number > ?5 AND j.id <= messages.event ORDER BY j.number DESC LIMIT 1

@@ -67,7 +67,7 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         value = redact(data["value"], fully=True, schema=event.data.get("schema"))
         (value,) = redact({event.name: value}, fully=True).values()
         data = {**event.data, "value": value}  # a large value needs the schema again once it is loaded
-    elif event.type.startswith("request."):
+    elif event.type.startswith(("request.", "call.")):
         data = _mask_request_values(data)
     return redacted.model_copy(update={"data": data})
 
