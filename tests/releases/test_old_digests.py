@@ -6,7 +6,8 @@ import sys
 
 import pytest
 
-from osprotocol import Context, testing, workflow
+from osprotocol import Context, RunSnapshot, testing, workflow
+from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.compat.old_digests import arguments_digest
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
@@ -140,3 +141,9 @@ async def test_our_own_objects_keep_the_digests_of_their_recorded_class_names():
     async with testing.connect() as client:
         assert await (await flow.start()).result == "77036c24c034798f"
         assert arguments_digest((client.runs(),), {}) == "76316c049b24627a"
+
+
+def test_a_snapshot_has_the_digests_that_release_0_2_computed():
+    """A new field belongs in `NEWER_FIELDS`."""
+    found = Arguments((RunSnapshot.model_construct(id="a", workflow="w"),), {})
+    assert (found.digest, found.old_digests[0]) == ("ad8c874a86b51ddd", "a7f2897b4ae3f58b")

@@ -17,7 +17,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol._values.identity.bulk_content import WholeContent
-from osprotocol._values.identity.content import Content, Path
+from osprotocol._values.identity.content import NEWER_FIELDS, Content, Path
 from osprotocol._values.inspection.kinds import SCALARS
 
 _DEPTH = 128
@@ -28,7 +28,6 @@ _ADDED_FIELDS = {
     "RunOptions": "start_at limit head_start_ms budget connection",
 }
 """What 62416b8 added to the types that workflow code creates or gets from its context."""
-_LATER_OPTIONS = ("by", "inherited_labels", "queue", "expires")
 _RECORDED_MODULES = {
     "osprotocol._runtime.operations.context": "osprotocol._runtime.context",
     "osprotocol._client.pagination": "osprotocol._listing",
@@ -98,7 +97,8 @@ def _field_names(kind: type, first: bool) -> list[str]:
         names = [field.name for field in fields(kind)] if is_dataclass(kind) else []
     is_ours = first and kind.__module__.startswith("osprotocol.")
     added = _ADDED_FIELDS.get(kind.__name__, "").split() if is_ours else ()
-    later = _LATER_OPTIONS if (kind.__module__, kind.__name__) == ("osprotocol.protocol.run", "RunOptions") else ()
+    later = NEWER_FIELDS.get((kind.__module__, kind.__name__), ())
+    later += ("by",) if later and kind.__name__ == "RunOptions" else ()  # since 0.2.0
     return [name for name in names if name not in (*added, *later)]
 
 

@@ -26,7 +26,7 @@ Path: TypeAlias = "tuple[Path, str | int] | None"
 _LIVE = "<live>"
 NEWER_FIELDS = {
     ("osprotocol.protocol.run", "RunOptions"): ("inherited_labels", "queue", "expires"),
-    ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue",),
+    ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue", "retrying", "excerpt"),
 }
 """What our own records have gained since release 0.2.0. Unless it is set, their digests stay as they were."""
 _MAPPED_ADDRESS = re.compile(r"(?<=^::ffff:)(\d+)\.(\d+)\.(\d+)\.(\d+)")
