@@ -82,7 +82,7 @@ async def test_incidents_show_on_today_and_end_from_there(idle_desk, viewport, t
         await expect(page.locator("tbody tr", has_text=re.compile("next try in.*CRM is down"))).to_have_count(3)
         await page.screenshot(path=tmp_path / "list.png")
         await page.goto("/workflows")
-        await expect(page.locator("tr", has_text="export_report")).to_contain_text("queue exports paused")
+        await expect(page.locator("tr", has_text="export_report")).to_contain_text("queue paused")
         await page.screenshot(path=tmp_path / "workflows.png")
         await page.goto(f"/runs/{ids[0]}")
         await expect(page.get_by_role("main")).to_contain_text(re.compile("Retrying, next try in.*CRM is down", re.S))

@@ -36,6 +36,8 @@ async def test_pages_do_not_read_history(server, monkeypatch, runs):
 
     def execute(sql):
         with psycopg.connect(server.url) as owner:
+            for table in ("runs", "journal"):  # or the plans would depend on when it comes
+                owner.execute(f"ALTER TABLE {schema}.{table} SET (autovacuum_enabled = off)")
             owner.execute(f"SET search_path = {schema}; {sql} ANALYZE runs, journal")
 
     monkeypatch.setattr(PostgresReader, "_query", explained)

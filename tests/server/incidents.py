@@ -17,10 +17,10 @@ async def crm_sync(error: str = "CRM is down") -> None:
     raise ConnectionError(error)
 
 
-@workflow(name="timed")
-async def timed(ctx: Context, seconds: float = 0, children: int = 0) -> None:
+@workflow(name="dawdling")
+async def dawdling(ctx: Context, seconds: float = 0, children: int = 0) -> None:
     await ctx.sleep(seconds)
-    await ctx.map(timed, [0] * children)
+    await ctx.map(dawdling, [0] * children)
 
 
 async def get(made, path, person="operator"):
@@ -53,7 +53,7 @@ async def retries_are_counted_by_queue_with_their_last_error(made):
 
 async def a_group_is_retried_now_and_audited(made):
     runs = [await crm_sync.start() for _ in range(2)]
-    await timed.start(3_600)
+    await dawdling.start(3_600)
     await made.client.clock.settle()
     async with made.http("operator") as http:
         done = await http.post("/api/v1/runs/bulk", json={"action": "retry-now", "filter": {}})
@@ -64,26 +64,26 @@ async def a_group_is_retried_now_and_audited(made):
 
 
 async def throughput_includes_child_runs_and_ends_after_an_hour(made):
-    await timed.start(0, 25)
-    assert (await lanes(made, "timed"))["default"]["completedLastHour"] == 26
+    await dawdling.start(0, 25)
+    assert (await lanes(made, "dawdling"))["default"]["completedLastHour"] == 26
     await made.client.clock.advance(timedelta(hours=1))
-    assert (await lanes(made, "timed"))["default"]["completedLastHour"] == 0
+    assert (await lanes(made, "dawdling"))["default"]["completedLastHour"] == 0
 
 
 async def runs_behind_a_limit_are_on_today(made):
-    await made.client.start_many(timed.with_options(limit=Limit(1)), [60] * 3)
+    await made.client.start_many(dawdling.with_options(limit=Limit(1)), [60] * 3)
     assert "2 runs wait behind a limit." in (await get(made, "/today")).text
 
 
 async def the_histogram_counts_each_run_once_and_never_falls(made):
     lengths = [bound + more for bound in DURATION_BOUNDS_S[:-1] for more in (0, 0.001)]
-    ids = await made.client.start_many(timed, lengths)
+    ids = await made.client.start_many(dawdling, lengths)
     await made.client.clock.advance(timedelta(days=2))
     expected = [*range(1, 30, 2), 30, 30, round(sum(lengths), 3)]
-    assert await samples(made, "osp_run_duration", workflow="timed", status="completed") == expected
+    assert await samples(made, "osp_run_duration", workflow="dawdling", status="completed") == expected
     await (await made.client.get(ids[-1])).fork()
     await made.client.delete(ids[0])
-    assert await samples(made, "osp_run_duration", workflow="timed", status="completed") == expected
+    assert await samples(made, "osp_run_duration", workflow="dawdling", status="completed") == expected
     assert (await made.client.statistics()).runs["completed"] == 29
 
 
