@@ -236,8 +236,7 @@ async def test_it_leaves_the_ticks_of_a_schedule_with_a_newer_option(old):
 
 async def test_a_pause_warns_that_it_is_ignored(old, caplog):
     async with only_old(old) as client:
-        await eventually(lambda: sql(old.url, "SELECT 1 FROM workers WHERE status = 'alive' AND workflows <> '{}'"))
-        await client.pause_queue("default")
+        while "has an older osprotocol and ignores this pause" not in caplog.text:  # until it has listed its workflows
+            await client.pause_queue("default")
         assert await (await flows.plain.start(False)).result != __version__
         await client.resume_queue("default")
-    assert "has an older osprotocol and ignores this pause" in caplog.text
