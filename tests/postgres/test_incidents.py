@@ -1,6 +1,7 @@
 """The read model on PostgreSQL."""
 
 import json
+import os
 
 import psycopg
 import pytest
@@ -10,6 +11,9 @@ from osprotocol._postgres.reader import PostgresReader
 from tests.postgres.harness import connect_shared, new_schema
 from tests.server.incidents import FACTS, check_pages_do_not_read_history
 from tests.server.security.world import world
+
+IS_LONG = "OSP_TEST_BUDGET_S" in os.environ
+"""Only in `make test-long`: the PostgreSQL set includes its long tests."""
 
 
 @pytest.mark.parametrize("fact", FACTS)
@@ -23,7 +27,7 @@ def rows_read(plan):
     return own * ("Relation Name" in plan or "Index Name" in plan) + sum(map(rows_read, plan.get("Plans", ())))
 
 
-@pytest.mark.parametrize("runs", [1_000, pytest.param(100_000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("runs", [pytest.param(100_000, marks=pytest.mark.long) if IS_LONG else 1_000])
 async def test_pages_do_not_read_history(server, monkeypatch, runs):
     """Counted in rows of tables and indexes."""
     reads, schema, query = [], new_schema(), PostgresReader._query

@@ -35,7 +35,6 @@ ALLOWED_SCANS = {
     "open_attention": "only the index of open attention requests",
     "ended_workflows": "a row for each workflow, status and bucket",
     "duration_buckets": "likewise",
-    "step_lengths": "only its own subquery, from an index and with a limit",
     "attention_below": "only the index of open attention requests, which is short",
     "orphans": "only the index of what is owned, which is short",
     "living_workers": "a table of processes, cleaned at each join",
