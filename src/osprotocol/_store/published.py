@@ -14,6 +14,8 @@ from osprotocol._values.json import encode
 from osprotocol._values.large import large_value_in, value_in
 from osprotocol._values.redaction import SECRETS
 
+PUBLISHED = "state.published"
+
 
 def published_events(rows: Callable[..., list[tuple[Any, ...]]], key: int, before: int = ALL_ROWS) -> list[Event]:
     """Return the stored events that made up a run's state before an event, by name."""

@@ -29,7 +29,6 @@ EventType = Literal[
     "record.accepted", "patch.taken", "callback.error", "state.published", "call.answered",
 ]  # fmt: skip
 """What can happen to a run. A newer server may know more."""
-PUBLISHED: Final = "state.published"
 STEPS_RUNNING: Final = "steps.running"
 """Type of the event that tells which steps have taken a while so far. It is only told; replay passes it by."""
 STEPS_OVER = frozenset(

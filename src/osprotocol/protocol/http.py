@@ -449,22 +449,6 @@ class MessageBody(Wire):
     id: str | None = Field(default=None, min_length=1, max_length=_limits.IDEMPOTENCY_KEY_CHARACTERS)
 
 
-class CallBody(Wire):
-    """Call a run.
-
-    Attributes:
-        name: name of the call.
-        value: the value that the run receives.
-        id: your own id for the call. A repetition gets the same answer. Default: the Idempotency-Key, or a new id.
-        timeout_ms: how much longer you will wait, over all repetitions. Default: no limit.
-    """
-
-    name: str
-    value: Any = None
-    id: str | None = Field(default=None, min_length=1, max_length=_limits.IDEMPOTENCY_KEY_CHARACTERS)
-    timeout_ms: int | None = Field(default=None, ge=1)
-
-
 class ScheduleBody(StartBody):
     """Create a schedule, or replace the schedule of that name.
 

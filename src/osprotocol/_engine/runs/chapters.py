@@ -10,13 +10,12 @@ from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.message_scope import KEPT_US
-from osprotocol._store.published import published_events
+from osprotocol._store.published import PUBLISHED, published_events
 from osprotocol._store.transaction import Transaction, event_in_journal_row
 from osprotocol._values.attachments import digests_in
 from osprotocol._values.json import decode
 from osprotocol._values.large import large_value_in
 from osprotocol.errors import CorruptDatabaseError
-from osprotocol.protocol.events import PUBLISHED
 
 _OPENING_EVENTS = ("request.opened", "request.reused")
 _AT_ONCE = 1_000

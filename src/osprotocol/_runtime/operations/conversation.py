@@ -19,6 +19,7 @@ from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.operations.requests import ask_call
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store import messages
+from osprotocol._store.published import PUBLISHED
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.annex import notes_in
 from osprotocol._values.json import decode, encode
@@ -27,7 +28,6 @@ from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization.untyped import dump_undeclared
 from osprotocol.context import Call
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol.events import PUBLISHED
 
 
 def publish(attempt: Attempt, values: dict[str, Any]) -> None:

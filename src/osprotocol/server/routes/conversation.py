@@ -5,14 +5,15 @@ from __future__ import annotations
 import asyncio
 from typing import Annotated, Any
 
+from pydantic import Field
 from starlette.responses import Response
 
+from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.responder import call_of
 from osprotocol._values.annex import annex_of
 from osprotocol._values.json import digest, encode
 from osprotocol.protocol._wire import Wire
-from osprotocol.protocol.http import CallBody
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
@@ -30,6 +31,22 @@ class PublishedState(Wire):
     """What a run has published, by name."""
 
     state: dict[str, Any]
+
+
+class CallBody(Wire):
+    """Call a run.
+
+    Attributes:
+        name: name of the call.
+        value: the value that the run receives.
+        id: your own id for the call. A repetition gets the same answer. Default: the Idempotency-Key, or a new id.
+        timeout_ms: how much longer you will wait, over all repetitions. Default: no limit.
+    """
+
+    name: str
+    value: Any = None
+    id: str | None = Field(default=None, min_length=1, max_length=_limits.IDEMPOTENCY_KEY_CHARACTERS)
+    timeout_ms: int | None = Field(default=None, ge=1)
 
 
 class CallReply(Wire):
