@@ -37,9 +37,10 @@ async def check_answered_runs_go_before_newer_ones(url: Any) -> None:
         answered_at = engine.clock.now()
         await runs[0].approve()
         await runs[1].send("go")
-        ready = await engine.readers.read(lambda reader: reader.rows("ready_by_workflow"))
-        assert {name: since for name, _, since in ready}[answered.name] >= answered_at
-        assert min(since for _, _, since in ready) >= began_at  # a head start is no waiting time
+        ready = await engine.readers.read(lambda reader: reader.query("unfinished_groups", engine.clock.now()))
+        since = {group.workflow: group.ready_since for group in map(_Group._make, ready)}
+        assert since[answered.name] >= answered_at
+        assert min(since.values()) >= began_at  # a head start is no waiting time
         async with connect(url, concurrency=1):
             await last.result
     assert order == ["urgent", "vote", "message", "newer", "patient"]
