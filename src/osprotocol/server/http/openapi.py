@@ -43,6 +43,9 @@ WRITE_ERRORS: tuple[ErrorType, ...] = (
     e.LimitExceededError,
     e.DuplicateRequestError,
 )
+_TEXT = {"type": "string"}
+_SSE_EVENT = {"type": "object", "properties": {"id": _TEXT, "event": _TEXT, "data": _TEXT}}
+"""Tools apply the schema of an event stream to each of its events."""
 
 
 def responses_of(
@@ -62,7 +65,7 @@ def responses_of(
         if code is not None:
             responses[code] = {"model": model} if model is not None else {}
             if kind is not None:
-                responses[code]["content"] = {kind: {"schema": {"type": "string"}}}
+                responses[code]["content"] = {kind: {"schema": _SSE_EVENT if kind == "text/event-stream" else _TEXT}}
     for error in sorted(set(errors), key=lambda one: one.code):
         entry = responses.setdefault(
             error.http_status,
