@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from osprotocol import Context, RunOptions, connect, task, workflow
+from osprotocol._engine.views.queues import _Group
 from osprotocol.connect import connect_hooked
 from tests.services.opening import engine_of
 

@@ -24,7 +24,7 @@ Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is: the path of its container, and its key there."""
 
 _LIVE = "<live>"
-NEWER_FIELDS = {
+NEWER_FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
     ("osprotocol.protocol.run", "RunOptions"): ("inherited_labels", "queue", "expires"),
     ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue", "retrying", "excerpt"),
 }
