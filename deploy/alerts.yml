@@ -42,6 +42,13 @@ groups:
         annotations:
           summary: Runs of {{ $labels.workflow }} wait over 15 minutes for a worker. Add workers.
 
+      - alert: OspLimitBacklog
+        expr: max by (job, workflow) (osp_queue_limited * (1 - osp_queue_paused)) >= 100
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Many runs of {{ $labels.workflow }} wait behind a limit. Check the runs that hold its slots.
+
       - alert: OspRunsRetrying
         expr: >-
           (max by (job, workflow) (osp_retrying_oldest_seconds) > 300 or max by (job, workflow) (osp_runs_retrying) >= 20)

@@ -16,6 +16,7 @@ RULES = {rule["alert"]: rule for rule in yaml.safe_load((DEPLOY / "alerts.yml").
 MINUTES = 30
 LANE = '{workflow="pay",queue="default"}'
 HEALTHY = {
+    f"osp_queue_limited{LANE}": "5",
     f"osp_queue_paused{LANE}": "0",
     f"osp_queue_oldest_seconds{LANE}": "2",
     'osp_runs_retrying{workflow="pay"}': "2",
@@ -46,6 +47,7 @@ TROUBLE = {
     "OspDatabaseRejectsChanges": ({"osp_problems{}": "1"}, {}),
     "OspNoWorker": (WAITING | {'osp_workers{workflow="pay"}': "0"}, {"workflow": "pay"}),
     "OspBacklog": (WAITING, {"workflow": "pay"}),
+    "OspLimitBacklog": ({f"osp_queue_limited{LANE}": "700"}, {"workflow": "pay"}),
     "OspRunsRetrying": (RETRYING, {"workflow": "pay"}),
     "OspRunsStopped": ({'osp_runs_stopped{workflow="pay"}': "1"}, {"workflow": "pay"}),
     "OspStillPaused": (

@@ -75,6 +75,15 @@ async def runs_behind_a_limit_are_on_today(made):
     assert "2 runs wait behind a limit." in (await get(made, "/today")).text
 
 
+async def many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_time(made):
+    await made.client.start_many(dawdling.with_options(limit=Limit(1), start_at=20), [3_600] * 101)
+    await made.client.clock.advance(50)
+    page = (await get(made, "/today")).text
+    assert "100 runs of dawdling wait behind a limit." in page
+    assert "wait behind a limit, the oldest for 30 s" in page
+    assert await samples(made, "osp_queue_limited", workflow="dawdling") == [100]
+
+
 async def the_histogram_counts_each_run_once_and_never_falls(made):
     lengths = [bound + more for bound in DURATION_BOUNDS_S[:-1] for more in (0, 0.001)]
     ids = await made.client.start_many(dawdling, lengths)
@@ -92,6 +101,7 @@ FACTS = [
     a_group_is_retried_now_and_audited,
     throughput_includes_child_runs_and_ends_after_an_hour,
     runs_behind_a_limit_are_on_today,
+    many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_time,
     the_histogram_counts_each_run_once_and_never_falls,
 ]
 

@@ -54,6 +54,7 @@ class QueueHealth(Wire):
         ready: runs that wait only for a worker, including due timers and schedules, and those of a dead worker.
         oldest_wait_ms: how long the oldest of these has waited.
         limited: runs that wait for a slot under a limit.
+        oldest_limited_ms: how long the oldest of these has waited since its last change.
         executing: runs that a worker holds.
         pauses: of the workflow and of the queue. Their runs count as ready.
         workers: ids of the workers that take these runs.
@@ -69,6 +70,7 @@ class QueueHealth(Wire):
     ready: int = 0
     oldest_wait_ms: int = 0
     limited: int = 0
+    oldest_limited_ms: int = 0
     executing: int = 0
     retrying: Retries | None = None
     stopped: Stopped | None = None
@@ -85,6 +87,11 @@ class QueueHealth(Wire):
         """Whether its workers fall behind: many runs are ready, or one has been for a while."""
         is_long = self.ready >= _BACKLOG_RUNS or self.oldest_wait_ms >= _BACKLOG_MS
         return is_long and self.ready > self.unserved and not self.pauses
+
+    @property
+    def has_limit_backlog(self) -> bool:
+        """Whether many runs wait behind a limit. That a few wait, however long, is what a limit is for."""
+        return self.limited >= _BACKLOG_RUNS and not self.unserved and not self.pauses
 
 
 def pauses_in(queues: Iterable[QueueHealth]) -> list[PauseInfo]:

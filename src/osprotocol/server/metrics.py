@@ -161,6 +161,7 @@ def _queue_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
         ("osp_queue_executing", "As osp_runs_executing, by queue.", lambda one: one.executing),
         ("osp_queue_oldest_seconds", "As osp_ready_oldest_seconds, by queue.", lambda one: one.oldest_wait_ms / 1_000),
         ("osp_queue_workers", "As osp_workers, by queue.", lambda one: len(one.workers)),
+        ("osp_queue_limited", "Runs that wait for a slot under a limit.", lambda one: one.limited),
         ("osp_queue_paused", "1 if the workflow or the queue is paused.", lambda one: bool(one.pauses)),
     )
     for name, text, value_of in gauges:

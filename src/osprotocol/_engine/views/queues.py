@@ -39,6 +39,7 @@ class _Group(NamedTuple):
     ready: int
     ready_since: int | None
     limited: int
+    limited_since: int | None
     moving: int
     retrying: int
 
@@ -55,7 +56,7 @@ class _Lane:
     """What has been found so far about one workflow in one queue."""
 
     ready_by_instant: Counter[int] = field(default_factory=Counter)
-    limited: int = 0
+    limited_by_instant: Counter[int] = field(default_factory=Counter)
     executing: int = 0
     unserved: int = 0
     is_queue_unserved: bool = False
@@ -113,7 +114,8 @@ class _Survey:
                 with suppress(CorruptDatabaseError):  # lists and `osp doctor` report the damage
                     self._find_workers(group)
             lane = self._lane(group.workflow, group.queue)
-            lane.limited += group.limited
+            if group.limited_since is not None:
+                lane.limited_by_instant[group.limited_since] += group.limited
             if group.ready_since is not None:
                 lane.ready_by_instant[group.ready_since] += group.ready
             if group.owner in self._died_at:  # even if nobody has released its runs yet
@@ -153,7 +155,8 @@ class _Survey:
             queue=queue,
             ready=lane.ready_by_instant.total(),
             oldest_wait_ms=(now - min([now, *lane.ready_by_instant])) // US_PER_MS,
-            limited=lane.limited,
+            limited=lane.limited_by_instant.total(),
+            oldest_limited_ms=(now - min([now, *lane.limited_by_instant])) // US_PER_MS,
             executing=lane.executing,
             retrying=self._retries(lane.retries),
             stopped=self._stopped(lane.attention) if lane.attention else None,

@@ -3,11 +3,12 @@
 -- One row for the runs that the same workers can execute. Grouped by an expression, or the database would read all runs
 -- in the order of their workflows.
 -- name: unfinished_groups
-SELECT name, queue, owner, max(key), count(*), count(since), min(since), count(limited), count(moving), count(failing) FROM (
+SELECT name, queue, owner, max(key), count(*), count(since), min(since), count(limited), min(limited),
+  count(moving), count(failing) FROM (
   SELECT workflow || '' AS name, queue, owner, key, format,
     CASE WHEN parent IS NOT NULL THEN (SELECT workflow FROM runs WHERE key = r.parent) END AS above,
     CASE WHEN ready_at IS NOT NULL THEN {ready_since} WHEN due_at <= ? AND owner IS NULL AND pause_at IS NULL THEN due_at END AS since,
-    CASE WHEN line IS NOT NULL AND placed_at IS NULL AND wake_at IS NULL AND pause_at IS NULL THEN 1 END AS limited,
+    CASE WHEN line IS NOT NULL AND placed_at IS NULL AND wake_at IS NULL AND pause_at IS NULL THEN updated_at END AS limited,
     CASE WHEN status <> 'awaiting' AND pause_at IS NULL THEN 1 END AS moving,
     CASE WHEN {is_retrying} THEN 1 END AS failing
   FROM runs r WHERE /* indexed */ (ended_at IS NULL)

@@ -43,6 +43,9 @@ def incidents(found: Sequence[QueueHealth]) -> Iterator[Finding]:
         if one.has_backlog:
             text = f"{name}: {count(one.ready, 'run')} ready, the oldest for {duration(one.oldest_wait_ms)}"
             yield Finding("backlog", "bad" if one.oldest_wait_ms > _TOO_LONG_MS else "note", f"{text}; add workers")
+        if one.has_limit_backlog:
+            text = f"{name}: {one.limited:,} runs wait behind a limit, the oldest for {duration(one.oldest_limited_ms)}"
+            yield Finding("backlog", "note", text)
         if retries := one.retrying:
             text = f"{name}: {count(retries.runs, 'run')} retrying for {rough(so_far(retries.since))}; "
             text += f"{short(failed_try(retries.last), 300)}; {next_try(-so_far(retries.next_at))}"

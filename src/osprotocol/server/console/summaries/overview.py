@@ -92,7 +92,7 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
         is_one = overview.working == 1
         runs = f"{count(overview.working, 'run')} {'is' if is_one else 'are'} in progress on {workers}."
         lines.append(runs if overview.working else f"{workers} {'is' if overview.workers == 1 else 'are'} ready.")
-    if limited := sum(one.limited for one in overview.queues):
+    if limited := sum(one.limited for one in overview.queues if not one.has_limit_backlog):
         lines.append(f"{count(limited, 'run waits', 'runs wait')} behind a limit.")
     return tuple(lines)
 
@@ -123,6 +123,9 @@ def _queue_sentences(queues: Sequence[QueueHealth]) -> Iterable[str]:
     if behind := [one for one in queues if one.has_backlog]:
         runs, oldest_ms = sum(one.ready for one in behind), max(one.oldest_wait_ms for one in behind)
         yield f"{count(runs, 'run waits', 'runs wait')} for a free worker, the oldest for {duration(oldest_ms)}."
+    if held := [one for one in queues if one.has_limit_backlog]:
+        runs, names = sum(one.limited for one in held), sorted({one.workflow for one in held})
+        yield f"{runs:,} runs of {listed(names)} wait behind a limit."
     if paused := [f"{one.kind} {one.name}" for one in pauses_in(queues)]:
         yield f"The {listed(paused)} {'is' if len(paused) == 1 else 'are'} paused."
 
