@@ -5,7 +5,9 @@ from datetime import timedelta
 from prometheus_client.parser import text_string_to_metric_families
 
 from osprotocol import Context, Limit, Retry, task, workflow
+from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S
+from osprotocol.cli.commands.queues import incidents
 
 HOURLY = Retry(5, delay_ms=3_600_000, backoff="none", jitter=0)
 DAY_US = 86_400_000_000
@@ -84,6 +86,29 @@ async def many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_ti
     assert await samples(made, "osp_queue_limited", workflow="dawdling") == [100]
 
 
+async def the_largest_incident_comes_first(made):
+    await crm_sync.with_options(queue="big").start("rare")
+    await made.client.start_many(crm_sync, ["frequent"] * 2)
+    page = (await get(made, "/today")).text
+    assert page.index("3</b> retrying") < page.index("Error: frequent") < page.index("Error: rare")
+
+
+async def a_paused_workflow_promises_no_next_try(made):
+    await crm_sync.start()
+    await made.client.clock.settle()
+    await made.client.pause_workflow(crm_sync.name)
+    retrying, _ = incidents(await engine_of(made.client).queues())
+    for text in (retrying.message, (await get(made, "/today")).text):
+        assert "no try while it is paused" in text
+
+
+async def the_doctor_quotes_an_error_without_its_password(made):
+    await crm_sync.start("postgres://app:hunter2@db/crm")
+    await made.client.clock.settle()
+    [retrying] = incidents(await engine_of(made.client).queues())
+    assert "postgres://[redacted]@db/crm" in retrying.message
+
+
 async def the_histogram_counts_each_run_once_and_never_falls(made):
     lengths = [bound + more for bound in DURATION_BOUNDS_S[:-1] for more in (0, 0.001)]
     ids = await made.client.start_many(dawdling, lengths)
@@ -102,6 +127,9 @@ FACTS = [
     throughput_includes_child_runs_and_ends_after_an_hour,
     runs_behind_a_limit_are_on_today,
     many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_time,
+    the_largest_incident_comes_first,
+    a_paused_workflow_promises_no_next_try,
+    the_doctor_quotes_an_error_without_its_password,
     the_histogram_counts_each_run_once_and_never_falls,
 ]
 

@@ -50,11 +50,11 @@ def retry_now(transition: Transition, command: RetryNow) -> None:
     """End the delay before the run's next attempt, and before the next try of each of its steps."""
     state, found = transition.state, retry_of(transition.state)
     if state.is_final:
-        raise transition.rejection("skip the retry delay of")
+        raise transition.rejection("skip the retry delay")
     if state.pause_at is not None:
-        raise transition.rejection("skip the retry delay of", "it is paused; resume it first")
+        raise transition.rejection("skip the retry delay", "it is paused; resume it first")
     if found is None and not (state.attempt and state.retry_at):
-        raise transition.rejection("skip the retry delay of", "it is not retrying")
+        raise transition.rejection("skip the retry delay", "it is not retrying")
     if found is not None:
         note_failure(state, found[1]._replace(until=min(found[1].until, transition.now - state.paused_us)))
     transition.set(retry_at=None)

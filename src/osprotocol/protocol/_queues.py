@@ -93,6 +93,12 @@ class QueueHealth(Wire):
         """Whether many runs wait behind a limit. That a few wait, however long, is what a limit is for."""
         return self.limited >= _BACKLOG_RUNS and not self.unserved and not self.pauses
 
+    @property
+    def troubled_runs(self) -> int:
+        """The number of runs in its largest incident; 0 without one."""
+        failing = (one.runs for one in (self.retrying, self.stopped) if one)
+        return max(self.unserved, self.ready * self.has_backlog, self.limited * self.has_limit_backlog, *failing)
+
 
 def pauses_in(queues: Iterable[QueueHealth]) -> list[PauseInfo]:
     """Return each pause that holds any of them, once."""

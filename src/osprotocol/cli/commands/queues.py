@@ -8,6 +8,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._store.doctor import Finding
 from osprotocol._text.format import count, duration, rough
 from osprotocol._text.status import failed_try, next_try, with_reason
+from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean, say, short, so_far
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
@@ -36,6 +37,11 @@ def _row(one: QueueHealth) -> tuple[object, ...]:
     )
 
 
+def _quoted(text: str) -> str:
+    """Redact as in a worker's log: these reports end up in tickets and in the logs of monitors."""
+    return short(redact_text(text, fully=True), 300)
+
+
 def incidents(found: Sequence[QueueHealth]) -> Iterator[Finding]:
     """Report backlogs, retries, stopped runs and pauses. The first two are problems once they have lasted a while."""
     for one in found:
@@ -48,12 +54,12 @@ def incidents(found: Sequence[QueueHealth]) -> Iterator[Finding]:
             yield Finding("backlog", "note", text)
         if retries := one.retrying:
             text = f"{name}: {count(retries.runs, 'run')} retrying for {rough(so_far(retries.since))}; "
-            text += f"{short(failed_try(retries.last), 300)}; {next_try(-so_far(retries.next_at))}"
-            text += f"; 'osp retry --now -w {one.workflow}' skips the delay"
+            upcoming = f"{next_try(-so_far(retries.next_at))}; 'osp retry --now -w {one.workflow}' skips the delay"
+            text += f"{_quoted(failed_try(retries.last))}; {'no try while it is paused' if one.pauses else upcoming}"
             yield Finding("retrying", "bad" if retries.longest_ms > _TOO_LONG_MS else "note", text)
         if stopped := one.stopped:
             text = f"{name}: {count(stopped.runs, 'run')} stopped for {rough(so_far(stopped.since))}"
-            yield Finding("stopped", "note", f"{text}; run {stopped.run_id}: {short(stopped.reason, 300)}")
+            yield Finding("stopped", "note", f"{text}; run {stopped.run_id}: {_quoted(stopped.reason)}")
     for pause in pauses_in(found):
-        text = with_reason(f"{pause.kind} {pause.name} was paused by {pause.paused_by}", pause.reason)
+        text = with_reason(f"{pause.kind} {pause.name} was paused by {pause.paused_by}", _quoted(pause.reason or ""))
         yield Finding("paused", "bad" if pause.warnings else "note", clean("; ".join((text, *pause.warnings))))

@@ -83,11 +83,7 @@ async def workflows_page(http: HttpRequest, here: Here, who: Reader) -> HTMLResp
     counts, start = await _counts(here), now(http) - timedelta(days=_DAYS)
     queues = await here.engine.queues()
     names = [*known, *sorted({*counts, *(one.workflow for one in queues if one.workflow)} - known.keys())]
-    troubled = {
-        one.workflow
-        for one in queues
-        if one.has_backlog or one.has_limit_backlog or one.retrying or one.stopped or one.pauses
-    }
+    troubled = {one.workflow for one in queues if one.troubled_runs or one.pauses}
     names.sort(key=lambda name: name not in troubled)
     lines = await asyncio.gather(*(_line(here, name, known.get(name), counts.get(name), start) for name in names))
     return await render(http, "workflows.html", lines=lines, days=_DAYS, queues=queues)
