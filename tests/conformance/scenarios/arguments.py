@@ -29,7 +29,7 @@ async def words_in_the_arguments_find_a_run(h: Harness) -> None:
     async def flow(ctx: Context, order: Any) -> None: ...
 
     words_and_values = [
-        (("4711", "order 4711", "order.id=4711"), {"id": 4711}),
+        (("4711", "order 4711", "order.id=4711", "order #4711", '{"id": 4711}'), {"id": 4711}),
         (("MÜLLER", "東京", "İzmir", "🎉"), ["Müller", {"to": "東京都 İzmir 🎉"}]),
         (("%", "_", "a_c", "[*", 'C:\\new "x"'), '5% a_c [*?] C:\\new "x"'),
         (("needle",), "abc " * 20_000 + "needle"),

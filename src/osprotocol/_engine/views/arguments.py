@@ -21,6 +21,8 @@ SECRETS_OF = "secrets of "
 """With a workflow's name, the setting in which workers store `secret_schema` for processes without its code."""
 _READ_CHARACTERS = 2_000
 _EXCERPT_CHARACTERS, _VALUE_CHARACTERS = 120, 48
+_PUNCTUATION = "\"'#,:{}"
+"""Ignored around a searched word, so that ``#4711`` and pasted JSON find their run."""
 _LAST_WORD = re.compile(r"[!#-~]*")
 """Matched against a reversed text. Half a token would not be recognized as one."""
 
@@ -45,7 +47,7 @@ class Arguments:
     """
 
     def __init__(self, searched: str) -> None:
-        self._words = searched.lower().split()
+        self._words = [word.strip(_PUNCTUATION) or word for word in searched.lower().split()]
         self.fragment: str = max(re.findall(r"\w+", searched.lower()), key=_rarity, default="")
         self._schemas_by_workflow: dict[str, list[Any]] = {}
 
