@@ -14,7 +14,7 @@ ZEROS = dict.fromkeys(
     (
         *("runs_ready", "runs_executing", "ready_oldest_seconds", "workers", "runs_retrying", "runs_stopped"),
         *("retrying_oldest_seconds", *(f"run_duration_seconds_{one}" for one in ("bucket", "count", "sum"))),
-        *(f"queue_{one}" for one in ("ready", "executing", "oldest_seconds", "workers", "paused")),
+        *(f"queue_{one}" for one in ("ready", "executing", "oldest_seconds", "workers", "limited", "paused")),
     ),
     0,
 )
