@@ -187,12 +187,17 @@ def skip_invalid(transaction: Transaction, key: int, request: RequestState, comm
     _deliver_next(transaction, state, next(one for one in state.requests if one.id == request.id))
 
 
-def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
-    """Mark the messages that `source` consumed as consumed by its successor, except at positions that it repeats."""
-    taken = (
-        message for message, position in transaction.rows("taken_by", source) if position is None or position in kept
-    )
-    transaction.change_many("take_message", [(key, message, None) for message in taken])
+def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[str], reusable: set[str]) -> None:
+    """Mark the messages that `source` consumed as consumed by its successor, except at positions that it repeats.
+
+    Those at `kept` positions stay there, so that a fork of the successor can get them again.
+    """
+    taken = [
+        (key, message, position if position in kept else None)
+        for message, position in transaction.rows("taken_by", source)
+        if position is None or position in kept or position in reusable
+    ]
+    transaction.change_many("take_message", taken)
 
 
 def log_unread(transaction: Transaction) -> None:

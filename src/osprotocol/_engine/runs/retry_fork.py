@@ -103,9 +103,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
     transaction.audit(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
     chapters.continue_in_chapter(transaction, start.key, key, events)
     _copy_records(transaction, start.key, kept, state.id)
-    messages.inherit_consumed(
-        transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.reusable)}
-    )
+    messages.inherit_consumed(transaction, key, start.key, set(kept.recorded), {one.position for one in kept.reusable})
     reapproval.copy_gates(transaction, state, start.key, last, judge)
     return Change(transaction.state(start.key), started.events)
 
@@ -185,7 +183,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
     chapters.continue_in_chapter(transaction, start.key, earlier.key, events)
     _copy_records(transaction, start.key, kept, earlier.id)
     messages.inherit_consumed(
-        transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.reusable)}
+        transaction, earlier.key, start.key, set(kept.recorded), {one.position for one in kept.reusable}
     )
     reapproval.copy_gates(transaction, earlier, start.key, earlier.event, judge)
     return transaction.state(start.key)

@@ -78,6 +78,8 @@ class Completer:
         if isinstance(error, Unwind):
             return  # the store failed, or the run is no longer ours
         if attempt.cancel_delivered:
+            if isinstance(error, Exception):
+                self._log_error(attempt, "the cleanup after the cancel", error)
             command = c.EndCancelled(attempt.epoch)
         elif stop_if_unclaimed(attempt, f"it raised {summary_of(error)}"):
             return
@@ -153,13 +155,16 @@ class Completer:
         else:
             attempt.out.end(command, done)
 
+    def _log_error(self, attempt: Attempt, what: str, error: Exception) -> None:
+        text, trace = f"{what} failed: {summary_of(error)}", traceback_of(error, whole=False)
+        self._host.log(attempt, "error", text, None, {"traceback": trace} if trace else {}, always=True)
+
     async def _failure(self, attempt: Attempt, error: Exception) -> c.Fail:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt."""
         policy = parse_policy(attempt.state.policy)
         retry = self._callbacks.options_of(attempt).retry
         again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
-        text, trace = f"attempt {attempt.state.attempt} failed: {summary_of(error)}", traceback_of(error, whole=False)
-        self._host.log(attempt, "error", text, None, {"traceback": trace} if trace else {}, always=True)
+        self._log_error(attempt, f"attempt {attempt.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
         if again and retry is not None:
             again = after_ms is not None or await self._callbacks.should_retry(attempt, retry, error)
