@@ -2,8 +2,12 @@
 
 import agents
 import pytest
+from langgraph.func import task
+from langgraph.graph import START, StateGraph
+from langgraph.types import RetryPolicy, interrupt
 
-from osprotocol import Context, testing, workflow
+from osprotocol import Context, current_step, testing, workflow
+from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_streamed
 from tests.agents import decisions_program as program
 from tests.agents.suite.provider import Provider
@@ -93,3 +97,36 @@ async def test_a_streamed_run_that_the_code_leaves_early_is_replayed(cancels):
 
     async with testing.connect(always_park=True):
         await answer_when_parked(await flow.start())
+
+
+@pytest.mark.parametrize("parks", [False, True], ids=["warm", "replayed"])
+@pytest.mark.parametrize(("cause", "shown"), [("interrupt", 2), ("error", 2), ("task", 1)])
+async def test_a_node_that_runs_again_discards_the_parts_that_it_repeats(cause, shown, parks):
+    passes = []
+
+    async def write():
+        passes.append(None)
+        current_step().send(len(passes))
+
+    async def node(state):
+        await (task(write)() if cause == "task" else write())
+        if cause != "error":
+            interrupt("Good?")
+        elif len(passes) == 1:
+            raise ConnectionError
+
+    graph = StateGraph(dict).add_node(node, retry_policy=RetryPolicy()).add_edge(START, "node").compile()
+
+    @workflow(name=f"repeating-node-{cause}-{parks}", keep_stream=True)
+    async def flow(ctx: Context) -> None:
+        await run_graph(ctx, graph, {}, stream=True)
+
+    async with testing.connect(always_park=parks):
+        execution, part_by_key = await flow.start(), {}
+        await execution.attend(lambda request: request.respond("yes"))
+        for item in await read(execution):
+            if item.kind == "part":
+                part_by_key[item.key] = item.data
+            elif item.kind == "discard":
+                del part_by_key[item.data["key"]]
+    assert list(part_by_key.values()) == [shown]

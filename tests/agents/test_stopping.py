@@ -8,6 +8,7 @@ import pydantic_ai
 import pytest
 from deepagents import create_deep_agent
 from langchain.agents import create_agent
+from langchain.agents.middleware import wrap_model_call
 from langchain_openai import ChatOpenAI
 from langgraph.checkpoint.memory import InMemorySaver
 
@@ -170,3 +171,25 @@ async def test_a_cancelled_turn_can_be_retried(chat, framework):
         await retry.approve(by="ann")
         await retry.result
         assert (await chat.results_in_next_turn(), chat.payments) == (["paid", "sent"], 1)
+
+
+async def test_a_call_is_kept_if_the_cancel_overtakes_the_response_in_a_replay(chat):
+    @wrap_model_call
+    async def lag(request, handler):
+        response = await handler(request)
+        for _ in range(200):
+            await asyncio.sleep(0)
+        return response
+
+    def create(model, tools, middleware, **options):
+        return create_agent(model, tools, middleware=[lag, *middleware], **options)
+
+    async with testing.connect() as first:
+        execution = await chat.begin(lambda tools: with_langchain(tools, create), ["refund"], ["search"])
+        await chat.searching.wait()
+        await first.crash()
+        async with testing.connect(beside=first, worker=False) as other:
+            await (await other.get(execution.id)).cancel()
+        async with testing.connect(beside=first) as second:
+            await (await second.get(execution.id)).wait()
+            assert await chat.results_in_next_turn() == KEPT

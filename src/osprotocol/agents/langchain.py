@@ -17,6 +17,7 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.messages import ToolMessage
 from langchain_core.tools import StructuredTool
 from langchain_core.tracers.context import register_configure_hook
+from langgraph.config import get_config
 from langgraph.constants import TAG_NOSTREAM
 from langgraph.types import Command
 from pydantic import BaseModel, ValidationError
@@ -96,6 +97,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         else:  # only the answer is stored: what the agent and other middleware make of it, they make again
             model = durable_model(request.model, stream=self._streams, **self._model_settings)
         response = await handler(request.override(model=model))
+        if workflow_context() is not None:
+            note_result(get_config(), response.result)
         for message in response.result if self._streams == EVENTS else ():
             open_calls().update((call["id"], call["name"]) for call in getattr(message, "tool_calls", ()))
         return response

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 
 executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
 """The attempt whose code or step runs in this context."""
+_LAST_TRY = 2**31 - 1
 _CHECK_INTERVAL_S = 0.5
 _LONG_US = US_PER_S // 2
 _SHARE = 200
@@ -230,6 +231,12 @@ class RunningStep(CurrentStep):
             parts = self.parts = self.parts or StepParts(is_kept=self.run.workflow._keeps_stream)
         if parts.add(part):
             self.run.worker.on_loop(self.run.worker.running.send, self)
+
+    def discard_parts_of(self, position: str) -> None:
+        """Tell readers that this step repeats an earlier one of its name. To them, that one has a try without parts."""
+        empty = RunningStep(self.run, self.name, position, None, _LAST_TRY, self.started_at)
+        empty.parts = StepParts(is_kept=self.run.workflow._keeps_stream)
+        self.run.worker.running.parts.end(empty)
 
     @property
     def ref(self) -> StepRef:

@@ -20,7 +20,8 @@ from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._ids import random_uuid
-from osprotocol.agents._hosted import StepSettings, as_step, setting, warn
+from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol.agents._hosted import StepSettings, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, RUNTIME, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, with_all_tools
@@ -69,6 +70,7 @@ class GraphRun:
         progress: by place and name.
         visits: by task and name.
         errors: the newest one at each place.
+        repeated: by task and name, the position of the step whose parts the next execution sends again.
     """
 
     at_most_once: frozenset[str]
@@ -77,6 +79,7 @@ class GraphRun:
     progress: dict[str, _Progress] = field(default_factory=dict)
     visits: dict[str, Visit] = field(default_factory=dict)
     errors: dict[str, Exception] = field(default_factory=dict)
+    repeated: dict[str, str] = field(default_factory=dict)
 
 
 def place_of(config: RunnableConfig) -> str:
@@ -125,7 +128,9 @@ class NodeStep:
         self._place = place_of(config)
         self._runtime = self._options[RUNTIME]
         self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
-        self._visit = run.visits.setdefault(f"{self._options['checkpoint_ns']} {name}", Visit())
+        self._task = f"{self._options['checkpoint_ns']} {name}"
+        self._visit = run.visits.setdefault(self._task, Visit())
+        self._repeats = run.repeated.pop(self._task, None)
         self._calls = Calls(self._progress.calls)
         saver = self._options.get(CONFIG_KEY_CHECKPOINTER)
         self._saver = None if saver is None else NodeSaver(saver)
@@ -141,6 +146,8 @@ class NodeStep:
         own = own_options(self._config)
         shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
         self._visit.prepare(self._name, self._place, has_tools=True)
+        if self._run.stream and (recorded := record_of(self._name, self._place)):
+            self._run.repeated[self._task] = recorded.position
         try:
             found = await as_step(
                 self._name,
@@ -188,6 +195,10 @@ class NodeStep:
         self._is_replayed, is_finished = False, False
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         sending = Sender(current_step(), self._run.stream, parts_of_state(self._state)) if self._run.stream else None
+        if sending is not None and isinstance(step := current_step(), RunningStep):
+            self._run.repeated[self._task] = step.position
+            if self._repeats is not None:
+                step.discard_parts_of(self._repeats)
         try:
             with (
                 metering(current_step()),
@@ -258,6 +269,8 @@ class NodeStep:
         """Do to the graph what the step did besides returning."""
         for name, *parts in map(_VALUES.load, self._effects["progress"]):
             self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, *map(dict, parts))
+        if self._progress.tasks or self._effects["checkpoints"]:  # these do not run again, so their parts must stay
+            self._run.repeated.pop(self._task, None)
         if not self._is_replayed:
             return
         for writes in self._effects["sent"]:

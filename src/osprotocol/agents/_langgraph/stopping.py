@@ -21,20 +21,20 @@ _NO_TASK = str(UUID(int=0))
 
 
 def note_result(config: Any, result: Any) -> Any:
-    """Note what a tool or a node has returned, and return it."""
+    """Note what a model, a tool or a node has returned, and return it."""
     place = config["configurable"]
     if isinstance(thread := place.get(CONFIG_KEY_CHECKPOINTER), Thread):
         thread.results.setdefault(place["checkpoint_ns"].rpartition(":")[2], []).append(result)
     return result
 
 
-def _tool_messages(result: Any, depth: int = 4) -> Iterator[ToolMessage]:
+def _messages(result: Any, depth: int = 4) -> Iterator[AIMessage | ToolMessage]:
     result = result.update if isinstance(result, Command) else result
-    if isinstance(result, ToolMessage):
+    if isinstance(result, AIMessage | ToolMessage):
         yield result
     elif depth and isinstance(result, dict | list):
         for part in result.values() if isinstance(result, dict) else result:
-            yield from _tool_messages(part, depth - 1)
+            yield from _messages(part, depth - 1)
 
 
 async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
@@ -45,8 +45,13 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     if not keeps_stopped_turn(f"{STOPPED_TURN}thread.checkpoints", thread.id):
         return
     state = await graph.aget_state(thread.latest)
-    known = {one.tool_call_id: one for task in state.tasks for one in _tool_messages(thread.results.get(task.id))}
+    noted = [one for task in state.tasks for one in _messages(thread.results.get(task.id))]
+    known = {one.tool_call_id: one for one in noted if isinstance(one, ToolMessage)}
     results = {key: found for key in keys if (found := _missing_results(state.values.get(key, ()), known))}
+    if not results and keys == {"messages"} and (unknown := _missing_results(noted[-1:], {})):
+        # In a replay, the cancel can overtake a response whose tools had begun before the crash.
+        is_written = any(getattr(one, "id", None) == noted[-1].id for one in state.values.get("messages", ()))
+        results = {} if is_written else {"messages": [noted[-1], *unknown]}
     if results or any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks):
         # New input would discard what the finished tasks have written, unless it is part of a checkpoint.
         config = await graph.aupdate_state(thread.latest, None, as_node=END)
@@ -56,7 +61,7 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     await thread.save(prefix=STOPPED_TURN)
 
 
-def _missing_results(messages: Any, known: dict[str, ToolMessage]) -> list[ToolMessage]:
+def _missing_results(messages: Any, known: dict[str, ToolMessage]) -> list[AIMessage | ToolMessage]:
     """Return a result for each call that has none, if the messages end in a round of tool calls."""
     answered = set()
     for message in reversed(messages):
