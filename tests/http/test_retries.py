@@ -5,8 +5,13 @@ import asyncio
 import pytest
 
 from osprotocol.connect import connect
+from osprotocol.context import Context
 from osprotocol.errors import TooManyRequestsError, UnreachableError
 from tests.http.servers import LossyProxy, asks, defined, echo, site, until
+
+
+async def replies(ctx: Context) -> None:
+    (await ctx.wait_for_call("ping")).reply("pong")
 
 
 async def test_a_start_whose_answer_was_lost_is_one_run() -> None:
@@ -46,6 +51,20 @@ async def test_it_gives_up_after_some_tries(monkeypatch: pytest.MonkeyPatch) -> 
             assert 1 < proxy.requests.count("POST /api/v1/runs HTTP/1.1") < 10
             proxy.lose = 0
             assert len((await client.runs()).items) == 1
+
+
+async def test_a_call_waits_for_the_server_until_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A call outlasts an outage at which other requests give up."""
+    monkeypatch.setattr("osprotocol._http.calls._PAUSES_S", (0.0,))
+    async with LossyProxy() as proxy, site(allow_hosts=(f"127.0.0.1:{proxy.port}",)) as s, defined(replies) as workflow:
+        proxy.to = s.served.port
+        async with connect(f"http://127.0.0.1:{proxy.port}", token=await s.token()) as client:
+            execution = await client.create_run(workflow).start()
+            proxy.lose = 5
+            assert await execution.call("ping") == "pong"
+            proxy.lose = 1_000
+            with pytest.raises(UnreachableError):
+                await execution.call("ping", timeout=0.001)
 
 
 async def test_a_question_waits_for_a_server_that_restarts() -> None:

@@ -298,7 +298,12 @@ class HttpEngine:
         began_s = monotonic_s()
         while True:
             left_ms = None if timeout_s is None else max(1, round(1_000 * (began_s + timeout_s - monotonic_s())))
-            found = await self.calls.post(bodies.run_path(run_id, "/calls"), bodies.call_body(call, left_ms))
+            try:
+                found = await self.calls.post(bodies.run_path(run_id, "/calls"), bodies.call_body(call, left_ms))
+            except UnreachableError:
+                if timeout_s is not None and monotonic_s() >= began_s + timeout_s:
+                    raise
+                continue  # `post` has paused, and the call's id makes it safe to repeat
             if not found["pending"]:
                 return f"{encode(found['result'])}{found.get(ANNEX, '')}".encode()
 
