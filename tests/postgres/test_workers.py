@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import Client, Context, connect, workflow
+from osprotocol import Cancel, Client, Context, connect, workflow
 from osprotocol.connect import connect_hooked
 from osprotocol.protocol.events import WorkerInfo
 from tests.patience import PATIENCE_S
@@ -84,6 +84,22 @@ async def test_a_killed_workers_run_goes_on_elsewhere(
         first.kill()
         (tmp_path / "gate").touch()
         assert await execution.result == [second.pid, second.pid]
+
+
+async def test_a_dead_worker_does_not_use_up_the_time_for_a_cleanup(
+    nursery: Nursery, url: str, ledger: Ledger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The deadline passes before its death is noticed, and the next worker still gets the run."""
+    monkeypatch.setattr("osprotocol._postgres.heartbeat.SILENT_S", 2.5)
+    first = nursery.fork("work", url)
+    async with connect(url, worker=False):
+        hurried = gated.with_options(cancel=Cancel(graceful_timeout_ms=100))
+        execution = await hurried.start([str(ledger.path), str(tmp_path / "gate")])
+        await until(lambda: ledger.count("effect") == 1)
+        first.kill()
+        await execution.cancel()
+        async with connect(url):
+            assert [event.type async for event in execution.events()].count("run.claimed") == 2
 
 
 async def test_a_worker_that_ends_hands_over_at_once(

@@ -41,6 +41,7 @@ class Heartbeat:
         self._own: set[int] = set()
         self._leaving: dict[int, int] = {}
         self._seen: dict[int, tuple[int, float]] = {}
+        self._beating: set[int] = set()
         self._described: list[tuple[int, int, bool]] = []
         self.revision = 0
         self._observed_at = -SILENT_S
@@ -68,6 +69,11 @@ class Heartbeat:
                 return True
             count, since = self._seen.get(worker, (1, self._observed_at))
             return self._observed_at - since < _SILENT_S_BY_COUNT.get(count, SILENT_S)
+
+    def is_surely_alive(self, worker: int) -> bool:
+        """Return whether the worker sent a heartbeat between the last two observations."""
+        with self._lock:
+            return worker in self._own or worker in self._beating
 
     @property
     def is_late(self) -> bool:
@@ -102,6 +108,7 @@ class Heartbeat:
                 worker: (count, before[worker][1] if before.get(worker, (None,))[0] == count else now)
                 for worker, count, _, _ in workers
             }
+            self._beating = {worker for worker, count, _, _ in workers if count > before.get(worker, (count,))[0]}
             self._leaving = {worker: count for worker, count in self._leaving.items() if worker not in leaving}
             if updated == len(own):
                 self.beaten_at = started_at  # not `now`: the process may have been frozen since

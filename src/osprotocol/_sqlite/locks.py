@@ -128,6 +128,10 @@ class FileLocks:
         elif self._workers.pop(worker, 0):
             _lock(self._file, fcntl.F_UNLCK, _WRITING + worker, 1)
 
+    def is_surely_alive(self, worker: int) -> bool:
+        """A lock leaves no doubt."""
+        return self.is_alive(worker)
+
     def is_alive(self, worker: int) -> bool:
         """Whether the process of a worker lives, frozen or not."""
         if self._workers[worker]:

@@ -97,6 +97,9 @@ class Liveness(Protocol):
     def is_alive(self, worker: int) -> bool:
         """Return whether the worker's process is alive."""
 
+    def is_surely_alive(self, worker: int) -> bool:
+        """As `is_alive`, but False while its death may have gone unnoticed."""
+
 
 class Interest:
     """What a process needs to know of other processes' commits; here, everything. Used from any thread.

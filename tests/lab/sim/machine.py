@@ -104,6 +104,8 @@ class SimLocks(FileLocks):
     def is_alive(self, worker: int) -> bool:
         return self._alive[worker] > 0
 
+    is_surely_alive = is_alive
+
 
 class SimThread(DatabaseThread):
     """A thread whose jobs are done, and told, at instants that the world chooses."""

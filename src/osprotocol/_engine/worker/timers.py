@@ -81,8 +81,16 @@ class DueTimers:
         for key in keys:
             failed = len(transaction.item_errors)
             with transaction.isolated(f"cannot run the timer of the run in row {key}"):
-                if transaction.state(key).owner == me:
+                state = transaction.state(key)
+                if state.owner == me:
                     ours.append(key)
+                elif (
+                    state.owner
+                    and state.cancel_deadline
+                    and not self._worker.store.liveness.is_surely_alive(state.owner)
+                ):
+                    postponed[key] = now + _OTHERS_DUE_US  # if its worker has died, the next one does the cleanup
+                    continue
                 transaction.apply(key, c.TimerDue())
             if len(transaction.item_errors) > failed:
                 postponed[key] = now + _POSTPONED_US
