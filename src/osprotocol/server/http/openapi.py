@@ -65,7 +65,8 @@ def responses_of(
         if code is not None:
             responses[code] = {"model": model} if model is not None else {}
             if kind is not None:
-                responses[code]["content"] = {kind: {"schema": _SSE_EVENT if kind == "text/event-stream" else _TEXT}}
+                is_only_stream = model is None and kind == "text/event-stream"  # the others stay as released
+                responses[code]["content"] = {kind: {"schema": _SSE_EVENT if is_only_stream else _TEXT}}
     for error in sorted(set(errors), key=lambda one: one.code):
         entry = responses.setdefault(
             error.http_status,
