@@ -441,13 +441,14 @@ SELECT id, at, by, via, action, run, request, detail, hash FROM audit ORDER BY i
 -- name: audit_hash
 SELECT hash FROM audit WHERE id = ?;
 
+-- Here and in next_message, a bare parameter would make SQLite plan the query again for each value.
 -- name: waits_for
-SELECT {requests} FROM requests WHERE topic = ? AND /* indexed */ (topic IS NOT NULL) AND status = 'open' ORDER BY key;
+SELECT {requests} FROM requests WHERE topic = ? || '' AND /* indexed */ (topic IS NOT NULL) AND status = 'open' ORDER BY key;
 
 -- name: next_message
 SELECT key, value, by, at, (
-  SELECT j.number FROM journal j WHERE j.run = ?4 AND j.number > ?5 AND j.id <= messages.event ORDER BY j.number DESC LIMIT 1
-) FROM messages WHERE topic = ?1 AND key > ?6 AND event >= ?2 AND event < ?3
+  SELECT j.number FROM journal j WHERE j.run = ?4 + 0 AND j.number > ?5 + 0 AND j.id <= messages.event ORDER BY j.number DESC LIMIT 1
+) FROM messages WHERE topic = ?1 || '' AND key > ?6 + 0 AND event >= ?2 AND event < ?3
 AND NOT EXISTS (SELECT 1 FROM taken WHERE run = ?4 AND message = messages.key) ORDER BY key LIMIT 1;
 
 -- name: first_event
