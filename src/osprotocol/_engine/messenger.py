@@ -129,6 +129,8 @@ class Messenger:
         failovers = self.store.failovers
         (state, must_wait), was_read = await self._commit(call, send), False
         number = waiter.number
+        if key not in self.store.owned:
+            self.router.feed.hurry()
         while number is not None:
             if must_wait:
                 with suppress(TimeoutError):

@@ -49,7 +49,7 @@ class ChangeFeed:
         self._errors = ErrorLog()
         self._asleep = False
         self._commits = 0
-        self._until_s = 0.0
+        self._until_s = self._hurried_until_s = 0.0
         self._loop = asyncio.get_running_loop()
 
     def ensure(self) -> None:
@@ -59,6 +59,14 @@ class ChangeFeed:
         if self._handle is None and not self._asleep and not self._stopped and self._is_wanted():
             self._until_s = max(self._until_s, loop_s(self._loop) + self._awake_s)
             self._handle = self._loop.call_later(self._pause_s, self._poll)
+
+    def hurry(self) -> None:
+        """Poll often for a moment, for the answer of another process. Otherwise its interval and ours add up."""
+        self._hurried_until_s = loop_s(self._loop) + 2 * _POLL_S
+        if self._handle is not None and self._pause_s > _SOON_S and not self._stopped:
+            due_s = min(self._handle.when(), loop_s(self._loop) + _SOON_S)
+            self._handle.cancel()
+            self._handle = self._loop.call_at(due_s, self._poll)
 
     def _wake_store(self) -> None:
         self._waking = None
@@ -73,7 +81,8 @@ class ChangeFeed:
         if self._watch is not None and is_read and loop_s(self._loop) >= self._until_s:
             self._sleep(self._watch)
         else:
-            self._handle = self._loop.call_later(self._pause_s, self._poll)
+            is_hurried = loop_s(self._loop) < self._hurried_until_s
+            self._handle = self._loop.call_later(_SOON_S if is_hurried else self._pause_s, self._poll)
 
     def _deliver(self) -> bool:
         """Distribute what other processes have committed. Return False if it cannot be read now."""
