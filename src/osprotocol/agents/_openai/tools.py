@@ -119,11 +119,14 @@ class _ToolStep(StepCodec[_Outcome]):
         report: the last error of the tool that the model is to be told of, and in which words.
     """
 
-    def __init__(self, scope: Scope, tool: str, call: str, context: RunContextWrapper[Any]) -> None:
+    def __init__(
+        self, scope: Scope, tool: str, call: str, context: RunContextWrapper[Any], *, is_guarded: bool = False
+    ) -> None:
         self.name = scope.step_name(tool, call)
         self.settings = settings_of(scope.options.tools, tool)
         self.report: tuple[Exception, Any] | None = None
-        self._call, self._open_calls = call, scope.open_calls
+        # A guardrail may replace the output, so the model's next step sends it.
+        self._call, self._open_calls = call, {} if is_guarded else scope.open_calls
         self._context = context
 
     def records(self) -> list[Recorded]:
@@ -241,7 +244,7 @@ class _FunctionInSteps(Proxy):
         tool = self._owner
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
         agent = _agent_of(tool)
-        step = _ToolStep(self._scope, tool.name, call.id, context)
+        step = _ToolStep(self._scope, tool.name, call.id, context, is_guarded=bool(tool.tool_output_guardrails))
         decision = await self._scope.permit(call, step.records if agent is None else partial(host_records, call.id))
         if decision.arguments != call.arguments:
             text, self._scope.notices[call.id] = json.dumps(decision.arguments), decision.notice
