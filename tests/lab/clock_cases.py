@@ -8,10 +8,7 @@ before that it must not have, and no later instant undoes it.
 from __future__ import annotations
 
 import asyncio
-import os
-import time
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -27,6 +24,7 @@ from tests.crash.clock import ManualClock
 from tests.crash.life import Life
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.lab.memory_disk import folder_in_memory
+from tests.zones import local_zone
 
 _S = 1_000_000
 _DUE_S = 60.0
@@ -155,23 +153,6 @@ SITUATIONS = (
 )
 CASES = [(change, situation) for change in CHANGES for situation in SITUATIONS]
 _STRIDE = 13
-
-
-@contextmanager
-def local_zone(zone: str | None) -> Iterator[None]:
-    """The process is in that time zone inside the block."""
-    before = os.environ.get("TZ")
-    try:
-        if zone is not None:
-            os.environ["TZ"] = zone
-            time.tzset()
-        yield
-    finally:
-        if zone is not None:
-            os.environ.pop("TZ")
-            if before is not None:
-                os.environ["TZ"] = before
-            time.tzset()
 
 
 class Story:

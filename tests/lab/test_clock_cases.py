@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 
-from tests.lab.clock_cases import CASES, HARNESS, local_zone
+from tests.lab.clock_cases import CASES, HARNESS
+from tests.zones import local_zone
 
 
 def test_every_pair_has_a_number() -> None:

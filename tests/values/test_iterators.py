@@ -19,7 +19,7 @@ from osprotocol._values.iterators import Allowance
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError, LimitExceededError
-from tests.values.samples import MODELS, SECOND_TIME
+from tests.values.samples import MODELS, SECOND_TIME, observed
 
 BOUNDED = """
 import itertools, resource
@@ -146,7 +146,10 @@ def test_items_that_were_held_compressed_are_stored_as_those_of_a_list(name: str
     within = Allowance("value", "VALUE_BYTES")
     within.drain([bytearray(2**20)] * 64)  # from here on, items are compressed
     codec = Codec[Any](list[annotation], "value")
-    assert codec.dump(within.drain(make() for _ in range(16)))[0] == codec.dump([make() for _ in range(16)])[0]
+    held, plain = codec.dump(within.drain(make() for _ in range(16)))[0], codec.dump([make() for _ in range(16)])[0]
+    if isinstance(make(), set):  # equal sets can have different orders
+        held, plain = observed(codec.load(held)), observed(codec.load(plain))
+    assert held == plain
 
 
 @pytest.mark.long

@@ -11,15 +11,17 @@ from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.messages import NotificationMessage, compose_message
 from osprotocol.server.channels.slack.messages import Message, request_message
 from tests.notifying import Office, office
+from tests.zones import local_zone
 
 ADDRESS = "https://runs.example.org"
 LINK = f"{ADDRESS}/requests/r1-4?code=x"
 
 
-async def letter_of(it: Office) -> NotificationMessage:
-    """The next message."""
+async def letter_of(it: Office, zone: str = "UTC0") -> NotificationMessage:
+    """The next message, from a server in that time zone."""
     await it.look()
-    return compose_message(it.sent[-1], ADDRESS, [LINK])
+    with local_zone(zone):
+        return compose_message(it.sent[-1], ADDRESS, [LINK])
 
 
 async def test_a_question_says_what_one_needs_to_know_before_one_looks() -> None:
@@ -54,6 +56,12 @@ async def test_a_question_says_what_happens_without_an_answer(options: dict[str,
     async with office() as it:
         await it.ask("ann", **options)
         assert told in (await letter_of(it)).notes
+
+
+async def test_a_deadline_is_in_the_time_zone_of_the_server() -> None:
+    async with office() as it:
+        await it.ask("ann", timeout=60)
+        assert "Without an answer by Wed 19:01 EST, it is rejected." in (await letter_of(it, "EST5")).notes
 
 
 async def test_a_message_says_that_the_payload_was_changed() -> None:
