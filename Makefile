@@ -28,6 +28,11 @@ PORT ?= 8321
 # Without compiled files every process that a test starts takes half as long again to begin.
 unexport PYTHONDONTWRITEBYTECODE
 
+# Python reads its hash seed before pytest could set it. tests/conftest.py sets the order of the tests.
+TEST_SEED := $(or $(PYTHONHASHSEED),$(shell sh tests/seed.sh))
+test: export PYTHONHASHSEED := $(TEST_SEED)
+test-%: export PYTHONHASHSEED := $(TEST_SEED)
+
 .DEFAULT_GOAL := help
 .PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
 

@@ -7,6 +7,8 @@ import logging
 import os
 import signal
 import socket
+import subprocess
+import time
 from collections.abc import Generator, Iterator
 from functools import cache
 from pathlib import Path
@@ -40,12 +42,23 @@ BUDGET_VARIABLE = "OSP_TEST_BUDGET_S"
 BUDGET_S = float(os.environ.get(BUDGET_VARIABLE, "20"))
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Property tests try the same examples each time, unless they are given a budget or `--hypothesis-seed`."""
+    """The order of the tests comes from the commit, unless `--randomly-seed` is given.
+
+    Property tests try the same examples each time, unless they are given a budget or `--hypothesis-seed`.
+    """
+    if config.getoption("randomly_seed", None) == "default":
+        config.option.randomly_seed = int(subprocess.check_output(["sh", TESTS / "seed.sh"]))
     shared = settings(deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow])
     settings.register_profile("short", shared, derandomize=config.getoption("hypothesis_seed") is None)
     settings.register_profile("long", shared, derandomize=False, max_examples=5_000, stateful_step_count=100)
     settings.load_profile("long" if BUDGET_VARIABLE in os.environ else "short")
+
+
+def pytest_report_header() -> str:
+    """pytest-randomly prints the seed of the order."""
+    return f"Using PYTHONHASHSEED={os.environ.get('PYTHONHASHSEED') or 'random'}, at {time.strftime('%F %R %z')}"
 
 
 @pytest.hookimpl(wrapper=True)

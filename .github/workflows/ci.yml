@@ -13,6 +13,9 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+env:
+  TZ: America/St_Johns # in UTC, code that confuses local time with UTC passes
+
 jobs:
   make:
     name: ${{ matrix.targets }} (${{ matrix.python }}, ${{ matrix.os }})
