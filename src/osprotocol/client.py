@@ -312,7 +312,7 @@ class Client:
     async def cancel_many(
         self, *, reason: str | None = None, by: str | None = None, graceful: bool | None = None, **filter: Any
     ) -> list[BulkResult]:
-        """Cancel all runs that match a filter, and return a result for each.
+        """Cancel all runs that match a filter, including child runs, and return a result for each.
 
         Args:
             reason: recorded with each run.
@@ -397,7 +397,7 @@ class Client:
         """Delete final runs that ended before a time, or longer ago than a duration. Returns their number.
 
         A child run is deleted with its parent, or on its own once the parent is in a later chapter. The runs that
-        remain are logged with the reason: as a warning if you pass a label.
+        remain are logged with the reason: as a warning if you pass a label. ``keep=`` does not protect a run.
 
         Args:
             older_than: a time with a time zone, or a duration. A number is seconds.
