@@ -32,7 +32,7 @@ def prepared() -> Iterator[Tally]:
 
 @pytest.mark.parametrize("case", REGRESSIONS, ids=str)
 def test_what_was_found_once_holds(case: Case, prepared: Tally) -> None:
-    """Each case that a fault of ours once did not survive; it meets its fault."""
+    """Each regression case reaches its injected fault and survives it."""
     HARNESS.case(number_of(case), prepared)
     assert prepared.marks["fault met"] == 1
 

@@ -26,7 +26,7 @@ from tests.lab.product_kills import HARNESS, REGRESSIONS
 @pytest.mark.long
 @pytest.mark.parametrize("number", REGRESSIONS)
 def test_regressions(number: int) -> None:
-    """Cases that once did not hold."""
+    """Each regression case keeps every guarantee."""
     assert not work(HARNESS, number, 1).failures
 
 
