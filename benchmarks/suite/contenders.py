@@ -11,7 +11,8 @@ class Contender(NamedTuple):
     """One column of the tables.
 
     Attributes:
-        name: The column's title, and the name on the command line.
+        name: Its name on the command line.
+        title: The column's title.
         environment: The virtual environment that it runs in.
         script: Its file in the benchmarks folder.
         variant: Its settings for all phases but the fleet's.
@@ -20,6 +21,7 @@ class Contender(NamedTuple):
     """
 
     name: str
+    title: str
     environment: str
     script: str
     variant: str
@@ -27,14 +29,15 @@ class Contender(NamedTuple):
     modules: str
 
 
-OURS = "osp"
+OURS = "osprotocol"
 
 CONTENDERS = (
-    Contender(OURS, OUR_ENVIRONMENT, "osp_bench.py", "full", "full", "osprotocol"),
-    Contender("dbos", "peers", "dbos_bench.py", "shipped", "shipped", "dbos"),
-    Contender("dbos-wal", "peers", "dbos_bench.py", "tuned", "wal", "dbos"),
+    Contender("osp", OURS, OUR_ENVIRONMENT, "osp_bench.py", "full", "full", "osprotocol"),
+    Contender("dbos", "DBOS", "peers", "dbos_bench.py", "shipped", "shipped", "dbos"),
+    Contender("dbos-wal", "DBOS with WAL", "peers", "dbos_bench.py", "tuned", "wal", "dbos"),
     Contender(
         "langgraph",
+        "LangGraph",
         "langgraph",
         "langgraph_bench.py",
         "sync",

@@ -35,4 +35,14 @@ FIGURES = (
     Figure("process_to_first_result_s", "process start → first result, new file, s", "startup", False),
 )
 
+TITLE_BY_PHASE = {
+    "latency": "latency",
+    "throughput": "throughput",
+    "long_runs": "long runs",
+    "votes_in_memory": "votes on runs in memory",
+    "votes_parked": "votes on parked runs",
+    "fill_fleet": "the fleet",
+    "restart_fleet": "restart",
+    "startup": "process start",
+}
 PHASES = tuple(dict.fromkeys(figure.phase for figure in FIGURES))

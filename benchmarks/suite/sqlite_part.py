@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from suite import environments, phases, report
 from suite.contenders import CONTENDERS, OURS, Contender
-from suite.figures import FIGURES, PHASES
+from suite.figures import FIGURES, PHASES, TITLE_BY_PHASE
 from suite.part import Plan, Section, in_turn, progress
 from suite.results import Results
 
@@ -24,18 +24,18 @@ def measure(plan: Plan) -> Section:
             for contender in in_turn(contenders, number):
                 with progress(f"round {number + 1}, {phase}, {contender.name}"):
                     try:
-                        results.add(contender.name, phase, _run(plan, number, phase, contender))
+                        results.add(contender.title, TITLE_BY_PHASE[phase], _run(plan, number, phase, contender))
                     except phases.PhaseFailedError as failure:
-                        results.fail(contender.name, phase, str(failure))
-    names = [contender.name for contender in contenders]
+                        results.fail(contender.title, TITLE_BY_PHASE[phase], str(failure))
+    titles = [contender.title for contender in contenders]
     rows = [
         [
             figure.label + (" (one round)" if figure.phase in ONCE else ""),
-            *(report.cell(results, figure, name, OURS) for name in names),
+            *(report.cell(results, figure, title, OURS) for title in titles),
         ]
         for figure in FIGURES
     ]
-    text = "\n\n".join([report.table(["", *names], rows), *results.remarks()])
+    text = "\n\n".join([report.table(["", *titles], rows), *results.remarks()])
     return Section(text, results.values, bool(results.failures))
 
 
