@@ -15,18 +15,20 @@ _SUBDOMAIN = rf"""(?<![\w.-])(?:
 )"""
 """Many services have one for each customer. The words before a host, or its ending, tell it from a name in the code."""
 # Each alternative begins only at the start of a word, or at a quote, so that a search takes linear time.
+# Repeated groups are atomic, not possessive: Debian 12's Python 3.11.2 matches a possessive group wrongly.
 _UNQUOTED = r"""
       (?<![\w+.-])[a-z][a-z0-9+.-]*+://(?P<host>[^\s/?\#'"<>]*+)(?P<resource>(?:[^\s'"<>]*[^\s'"<>.,;:)\]])?)
     | (?<=\)=\()[^()]*+(?=\))                                            # PostgreSQL: Key (name)=(ann)
-    | (?<![\w.+-])[\w.+-]++@[\w-]++(?:\.[\w-]++)*+                       # a mail address
+    | (?<![\w.+-])[\w.+-]++@[\w-]++(?>(?:\.[\w-]++)*)                    # a mail address
     | (?<![\w./\\~:-])(?:[A-Za-z]:\\|(?:~|\.{1,2})?/(?=\w))[^\s'"<>,;:)\]]*+     # an absolute path
-    | (?<![\w./-])(?:[\w.-]++/)++[\w-]++(?:\.\w++)++                     # a relative path of a file
+    | (?<![\w./-])(?>(?:[\w.-]++/)+)[\w-]++(?>(?:\.\w++)+)               # a relative path of a file
     | (?<![\w-])[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\b
     | (?<![\w:])(?=[0-9a-f:]{0,39}::|(?:[0-9a-f]{1,4}:){5})(?:[0-9a-f]{0,4}:){2,7}[0-9a-f]{1,4}\b    # IPv6, MAC
     | (?<!\w)[a-z]{2,8}_(?=[a-z]*+[A-Z])[A-Za-z]{10,}+(?!\w)             # an id that happens to have no digit
     | (?P<number>(?<!\w)[^\W\d]*+\d\w*(?:[.,:]\d\w*)*)                   # or a word with a digit
 """
-_QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?:[^'\\]|\\.|'(?=\w)){0,300}+'|(?<!\w)"(?:[^"\\]|\\.){0,300}+"|“[^”]{0,300}+”)"""
+_QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?>(?:[^'\\]|\\.|'(?=\w)){0,300})'
+    | (?<!\w)"(?>(?:[^"\\]|\\.){0,300})" | “[^”]{0,300}+”)"""
 _NO_PLAIN_WORD = r"(?<!\w)(?![a-zA-Z]*+[ ])"
 """Rules out most positions before any alternative is tried."""
 _CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_SUBDOMAIN}|{_UNQUOTED})", re.VERBOSE)
