@@ -13,6 +13,7 @@ import argparse
 import asyncio
 import html
 import json
+import logging
 import os
 import re
 import sqlite3
@@ -457,10 +458,16 @@ async def make_runs(client: Client) -> int:
     return made
 
 
+def is_unplanned(record: logging.LogRecord) -> bool:
+    """Some samples fail on purpose. Their errors belong in the console, not in the terminal."""
+    return getattr(record, "error_type", None) not in ("TerminalError", "TargetBusyError")
+
+
 async def main() -> int:
     parser = argparse.ArgumentParser(description="Make the sample runs of the console.")
     parser.parse_args()
     FOLDER.mkdir(parents=True, exist_ok=True)
+    logging.getLogger("osprotocol").addFilter(is_unplanned)
     try:
         async with connect(DATABASE) as client:
             made = await make_runs(client)

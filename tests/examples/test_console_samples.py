@@ -35,10 +35,18 @@ def runs_in(folder: Path) -> tuple[RunSnapshot, ...]:
 
 
 @pytest.fixture(scope="module")
-def samples(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def first_call(tmp_path_factory):
     folder = tmp_path_factory.mktemp("samples")
-    make(folder)
-    return folder
+    return folder, make(folder)
+
+
+@pytest.fixture
+def samples(first_call) -> Path:
+    return first_call[0]
+
+
+def test_making_the_samples_prints_no_error(first_call):
+    assert first_call[1].stderr == ""
 
 
 def test_every_kind_of_state_has_a_sample(samples: Path) -> None:
