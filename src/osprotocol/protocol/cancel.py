@@ -21,14 +21,14 @@ class Cancel(Options):
         graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take.
         before_cancel: called without arguments before the cancellation. If it returns False, the run continues. Not
             stored.
-        after_cancel: called with the reason when the run is cancelled. Not stored.
+        after_cancel: called when the run is cancelled, with the reason if it takes an argument. Not stored.
     """
 
     reason: str | None = None
     graceful: bool = True
     graceful_timeout_ms: int = field(default=10_000, metadata=DURATION)
     before_cancel: Callable[[], Any] | None = field(default=None, metadata=FUNCTION)
-    after_cancel: Callable[[str | None], Any] | None = field(default=None, metadata=FUNCTION)
+    after_cancel: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -38,7 +38,7 @@ class Cancel(Options):
         graceful: bool = True,
         graceful_timeout_ms: int | timedelta = 10_000,
         before_cancel: Callable[[], Any] | None = None,
-        after_cancel: Callable[[str | None], Any] | None = None,
+        after_cancel: Callable[[str | None], Any] | Callable[[], Any] | None = None,
     ) -> None:
         super().__init__(
             reason=reason,

@@ -137,6 +137,20 @@ async def after_cancel_gets_the_reason(h: Harness) -> None:
     assert seen == ["enough"]
 
 
+@scenario(9)
+async def after_cancel_may_take_no_argument(h: Harness) -> None:
+    """An after_cancel without parameters, as the protocol declares it, is called once."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    execution = await h.start(flow, options=RunOptions(cancel=Cancel(after_cancel=lambda: h.ledger.append("after"))))
+    await execution.cancel("enough")
+    await h.settle()
+    assert h.ledger == ["after"]
+
+
 @scenario(9, CALLBACKS, CRASH)
 async def callbacks_of_the_workflow_work_after_a_restart(h: Harness) -> None:
     """Callbacks given to the workflow are code: they work again after a restart; those of the run's options do not."""

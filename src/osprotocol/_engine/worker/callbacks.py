@@ -225,7 +225,16 @@ def _calls(
     if event.status is RunStatus.FAILED and options.on_failed is not None:
         yield "on_failed", options.on_failed, (failed_error(state.id, state.attempt, ErrorInfo(**decode(event.value))),)
     if event.status is RunStatus.CANCELLED and options.cancel is not None and options.cancel.after_cancel is not None:
-        yield "after_cancel", options.cancel.after_cancel, (state.cancel_reason,)
+        function = options.cancel.after_cancel
+        yield "after_cancel", function, (state.cancel_reason,) if _takes_argument(function) else ()
+
+
+def _takes_argument(function: Callable[..., Any]) -> bool:
+    try:
+        inspect.signature(function, follow_wrapped=False).bind(None)
+    except Exception as error:  # noqa: BLE001 - some functions have no signature that can be read
+        return not isinstance(error, TypeError)
+    return True
 
 
 def reject_functions(options: RunOptions | None, queue: str | None = None) -> None:
