@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.start_labels import with_caller_labels
+from osprotocol._definition.options import has_run_options
 from osprotocol._tasks import start_task
-from osprotocol.errors import InvalidOptionError
+from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.workflow import Workflow
 
@@ -46,7 +47,13 @@ class Run(Generic[R_co]):
             self.options, args, kwargs = _compat.start_arguments(workflow, args, kwargs)
         if not workflow.output.is_checked:
             workflow.output.check()  # not after the run has had its effects
-        self._data = workflow.parameters.dump(args, kwargs)
+        try:
+            self._data = workflow.parameters.dump(args, kwargs)
+        except InvalidValueError as error:
+            if not has_run_options(args, kwargs, workflow.parameters._names):
+                raise
+            advice = "options of the run go to with_options, as in workflow.with_options(...).create_run(arguments)"
+            raise InvalidValueError(error.what, (*error.problems, ("$", advice))) from None
         self._engine = engine
         self._execution: Execution[R_co] | None = None
         self._starting: asyncio.Future[Execution[R_co]] | None = None
@@ -100,6 +107,9 @@ class Run(Generic[R_co]):
             await execution.refresh()
         self._execution = execution
         return execution
+
+    def __repr__(self) -> str:
+        return f"<run of {self.workflow.name}: {self.id or 'not started'}, {self.status.value}>"
 
 
 Workflow.make_run = staticmethod(Run)

@@ -481,6 +481,8 @@ class Workflow(Generic[P, R]):
     def create_run(self, /, *args: P.args, **kwargs: P.kwargs) -> Run[R]:
         """Create a run without starting it. Start it with ``await run.start()``.
 
+        The arguments are those of the workflow. For options, write ``workflow.with_options(options).create_run(...)``.
+
         Raises:
             InvalidValueError: the arguments do not fit the parameters of the workflow.
         """
@@ -500,7 +502,7 @@ class Workflow(Generic[P, R]):
 
     def with_options(
         self,
-        options: RunOptions | None = None,
+        options: RunOptions[R] | None = None,
         /,
         *,
         key: str | UUID | None = None,
@@ -534,7 +536,7 @@ class Workflow(Generic[P, R]):
             cancel: options for the cancellation, such as cleanup time and callbacks.
             labels: names and values to find the run by.
             limit: a concurrency limit, a rate limit, or both.
-            head_start: seconds, or a timedelta. Under a limit, the run is queued as if it had waited that much longer.
+            head_start: seconds, or a timedelta. The run is queued as if it had waited that much longer.
             budget: what the run may spend before it asks a person.
             connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
                 created in the connection's current transaction, and exists once you commit.

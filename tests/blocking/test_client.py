@@ -68,6 +68,13 @@ def test_nothing_connects_before_the_first_call(path: Path) -> None:
     assert not path.exists()
 
 
+def test_the_repr_of_a_run_has_its_workflow_and_id() -> None:
+    run = blocking().create_run(doubled, 1)
+    assert repr(run) == f"<blocking run of {doubled.name}: not started>"
+    execution = run.start()
+    assert repr(run) == f"<blocking run of {doubled.name}: {execution.id}>"
+
+
 def test_threads_share_one_connection() -> None:
     with ThreadPoolExecutor(8) as pool:
         started = list(pool.map(lambda number: osprotocol.start(doubled, number), range(40)))

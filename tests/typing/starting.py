@@ -6,6 +6,7 @@ import asyncio
 from typing import Any, assert_type
 
 from osprotocol import (
+    Cancel,
     Client,
     Execution,
     Retry,
@@ -57,6 +58,19 @@ async def with_options() -> None:
     )
     assert_type(await chosen.start("x"), Execution[str])
     assert_type(await publish.with_options(RunOptions()).start(topic="x"), Execution[str])
+
+
+def options_know_the_output(untyped: RunOptions) -> None:
+    options = RunOptions[str](on_complete=lambda result: assert_type(result, str))
+    assert_type(publish.with_options(options).create_run("x"), Run[str])
+    publish.with_options(untyped)
+    publish.with_options(RunOptions[object](on_complete=print))
+    tick.with_options(options)  # type: ignore[arg-type]
+
+
+def after_cancel_may_take_the_reason() -> None:
+    Cancel(after_cancel=lambda: None)
+    Cancel(after_cancel=lambda reason: (reason or "").upper())
 
 
 async def on_a_server() -> None:

@@ -102,3 +102,6 @@ class BlockingRun(Generic[R_co]):
         if self._execution is None:
             [self._execution] = self._client._store([self._run], is_many=False)
         return self._execution
+
+    def __repr__(self) -> str:
+        return f"<blocking run of {self.workflow.name}: {self.id or 'not started'}>"

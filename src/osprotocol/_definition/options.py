@@ -13,7 +13,8 @@ from osprotocol._clock import SystemClock
 from osprotocol._definition.transactions import TransactionSource
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
-from osprotocol.protocol._options import given_span, span_ms
+from osprotocol.protocol._camel import to_camel
+from osprotocol.protocol._options import given_span, reject_dict, span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, no_options
@@ -178,6 +179,15 @@ def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -
     return replace(options, **changes) if changes else options
 
 
+def has_run_options(args: tuple[Any, ...], kwargs: dict[str, Any], parameters: Sequence[str]) -> bool:
+    """Return whether the arguments of a start seem to include options: as an object, a dict or keywords."""
+    names = {*_RUN_OPTIONS, *map(to_camel, _RUN_OPTIONS)}
+    return not names.isdisjoint(kwargs.keys() - parameters) or any(
+        isinstance(one, RunOptions) or (isinstance(one, dict) and one and one.keys() <= names)
+        for one in (*args, *kwargs.values())
+    )
+
+
 @cache
 def _default_approval_config() -> ApprovalConfig:
     return ApprovalConfig()
@@ -195,16 +205,18 @@ def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> A
     Raises:
         InvalidOptionError: an option is invalid.
     """
+    config = config or _default_approval_config()
+    reject_dict(config, "ApprovalConfig", f"{call}.config")
     changes = {name: value for name, value in given.items() if value is not None}
     if not changes:
-        return config or _default_approval_config()
+        return config
     if "required" in changes:
         changes["required_approvals"] = changes.pop("required")
     for name in ("timeout", "remind", "escalate"):
         if name in changes:
             least = 0 if (call, name) == ("wait_for_approval", "timeout") else 1
             changes[f"{name}_ms"] = span_ms(changes.pop(name), f"{call}.{name}", least=least)
-    return replace(config or _default_approval_config(), **changes)
+    return replace(config, **changes)
 
 
 def _reject_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:
@@ -221,6 +233,7 @@ def _retry(value: Any, option: str) -> Retry | None:
     """Convert an option to a `Retry`; a number is the count of retries."""
     if value is None or isinstance(value, Retry):
         return value
+    reject_dict(value, "Retry", option)
     if isinstance(value, bool) or not isinstance(value, int):
         raise InvalidOptionError(option, f"must be a Retry or a number of retries, not {value!r:.60}")
     return Retry(attempts=value)
@@ -230,4 +243,5 @@ def _timeout(value: Any, option: str) -> Timeout | None:
     """Convert an option to a `Timeout`; a number is in seconds."""
     if value is None or isinstance(value, Timeout):
         return value
+    reject_dict(value, "Timeout", option)
     return Timeout(ms=given_span(value, option, "a Timeout, a timedelta or a number of seconds"))

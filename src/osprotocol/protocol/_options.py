@@ -49,6 +49,8 @@ class Options:
         except ValidationError as error:
             first = error.errors(include_url=False)[0]
             name = ".".join(str(part) for part in (cls.__name__, *first["loc"]))
+            if first["type"] == "dataclass_exact_type":
+                reject_dict(first["input"], first["ctx"]["class_name"], name)
             raise InvalidOptionError(name, first["msg"]) from None
 
     def to_wire(self) -> dict[str, Any]:
@@ -68,6 +70,16 @@ class Options:
         from pydantic import TypeAdapter
 
         return TypeAdapter(cls)
+
+
+def reject_dict(value: object, class_name: str, option: str) -> None:
+    """Reject a dict, as the protocol's TypeScript has it, and show the call of the class to write instead."""
+    if isinstance(value, dict):
+        from pydantic.alias_generators import to_snake
+
+        shown = {name: "..." if callable(one) or isinstance(one, dict) else repr(one) for name, one in value.items()}
+        arguments = ", ".join(f"{to_snake(str(name))}={one}" for name, one in shown.items())
+        raise InvalidOptionError(option, f"cannot be a dict; write {class_name}({arguments:.200})") from None
 
 
 def given_span(value: Any, option: str, kinds: str = "a timedelta or a number of seconds") -> timedelta:

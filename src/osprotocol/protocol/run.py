@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import cache, cached_property
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
 from osprotocol import _compat, _limits
 from osprotocol._ids import check_queue
@@ -60,6 +60,10 @@ def _is_uuid(value: object) -> bool:
 if TYPE_CHECKING:
     from uuid import UUID
 
+    import typing_extensions  # not at run time: importing osprotocol loads no other package
+
+    _R_contra = typing_extensions.TypeVar("_R_contra", contravariant=True, default=Any)
+
     class _Executes(Protocol):
         @property
         def execute(self) -> Any: ...
@@ -70,6 +74,7 @@ if TYPE_CHECKING:
 
     Connection: TypeAlias = _Executes | _HasCursor
 else:
+    _R_contra = TypeVar("_R_contra", contravariant=True)
 
     class _Connections(type(Protocol)):
         def __instancecheck__(cls, value: object) -> bool:
@@ -91,7 +96,7 @@ FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CAN
 
 
 @dataclass(frozen=True, init=False)
-class RunOptions(Options):
+class RunOptions(Options, Generic[_R_contra]):
     """The options of a run. Everything except functions is stored with the run.
 
     Callbacks passed here work only while the process that started the run is running. Callbacks passed to
@@ -101,7 +106,7 @@ class RunOptions(Options):
         timeout: the time limit of each attempt.
         retry: how a failed run is retried.
         cancel: options for the cancellation.
-        on_complete: called with the result when the run has completed.
+        on_complete: called with the result when the run has completed. In ``RunOptions[str]``, that is a `str`.
         on_failed: called with the error when the run has failed.
         on_status_change: called with each new status.
         labels: names and values to find the run by.
@@ -109,8 +114,8 @@ class RunOptions(Options):
             it raises `IdempotencyConflictError`.
         start_at: when the run starts: a datetime with a time zone, or a timedelta from now.
         limit: a concurrency limit, a rate limit, or both.
-        head_start_ms: milliseconds, or a timedelta. Under a limit, the run is queued as if it had waited that much
-            longer. A negative one lets others pass.
+        head_start_ms: milliseconds, or a timedelta. The run is queued as if it had waited that much longer. A negative
+            one lets others pass.
         budget: what the run may spend before it asks a person.
         connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
             created in the connection's current transaction, and exists once you commit.
@@ -124,7 +129,7 @@ class RunOptions(Options):
     timeout: Timeout | None = None
     retry: Retry | None = None
     cancel: Cancel | None = None
-    on_complete: Callable[[Any], Any] | None = field(default=None, metadata=FUNCTION)
+    on_complete: Callable[[_R_contra], Any] | None = field(default=None, metadata=FUNCTION)
     on_failed: Callable[[Any], Any] | None = field(default=None, metadata=FUNCTION)
     on_status_change: Callable[[RunStatus], Any] | None = field(default=None, metadata=FUNCTION)
     labels: Mapping[str, str] = field(default_factory=dict)
@@ -149,7 +154,7 @@ class RunOptions(Options):
         timeout: Timeout | None = None,
         retry: Retry | None = None,
         cancel: Cancel | None = None,
-        on_complete: Callable[[Any], Any] | None = None,
+        on_complete: Callable[[_R_contra], Any] | None = None,
         on_failed: Callable[[Any], Any] | None = None,
         on_status_change: Callable[[RunStatus], Any] | None = None,
         labels: Mapping[str, str] | None = None,
