@@ -3,6 +3,7 @@
     - Overview: index.md
     - installation.md
     - quickstart.md
+    - protocol.md
     - examples.md
     - celery.md
 - Guides:

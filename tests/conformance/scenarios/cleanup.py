@@ -138,6 +138,24 @@ async def a_forced_cancel_runs_no_cleanup(h: Harness) -> None:
 
 
 @scenario(5)
+async def the_option_graceful_decides_whether_cleanup_runs(h: Harness) -> None:
+    """Cancel.graceful decides whether a cancel that does not say so itself runs the cleanup."""
+
+    @h.workflow
+    async def flow(ctx: Context, graceful: bool) -> None:
+        try:
+            await ctx.wait_for_approval("go?")
+        finally:
+            await ctx.step(h.note, f"cleanup with {graceful}")
+
+    for graceful in (False, True):
+        execution = await h.start(flow, graceful, options=RunOptions(cancel=Cancel(graceful=graceful)))
+        await execution.cancel()
+        assert await h.status(execution) is RunStatus.CANCELLED
+    assert h.ledger == ["cleanup with True"]
+
+
+@scenario(5)
 async def force_ends_a_cancel_that_is_under_way(h: Harness) -> None:
     """A second cancel with graceful=False ends the cleanup of the first at once."""
     latch = Latch()

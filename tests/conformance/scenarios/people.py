@@ -1,6 +1,7 @@
 """Section 8: approvals, and who may give them."""
 
 import hashlib
+from datetime import timedelta
 
 from osprotocol._values.identity.content import canonical
 from osprotocol.context import Context
@@ -41,6 +42,17 @@ async def an_approval_tells_who_when_and_why(h: Harness) -> None:
     assert (approval.approved, approval.reason, approval.approved_by) == (True, "fine", "mia")
     assert (approval.outcome, approval.timestamp) == ("approved", h.now())
     assert [(response.by, response.approved) for response in approval.responses] == [("mia", True)]
+
+
+@scenario(8)
+async def an_open_request_tells_its_run_times_and_votes(h: Harness) -> None:
+    """An open request has its id, prompt and run, when it was opened and expires, and the votes so far."""
+    execution = await h.start(_asks(h, ApprovalConfig(timeout_ms=5_000, required_approvals=2)))
+    [listed] = (await h.client.requests()).items
+    request = await execution.approve("fine", request_id=listed.id, by="mia")
+    assert (request.id, request.prompt, request.run_id) == (listed.id, "go?", execution.id)
+    assert (request.opened_at, request.expires_at) == (h.now(), h.now() + timedelta(seconds=5))
+    assert [(one.approved, one.reason, one.by, one.at) for one in request.responses] == [(True, "fine", "mia", h.now())]
 
 
 @scenario(8)

@@ -35,6 +35,51 @@ async def create_run_stores_nothing(h: Harness) -> None:
 
 
 @scenario(1)
+async def a_started_run_has_the_id_and_status_of_its_execution(h: Harness) -> None:
+    """After the start, a run has the id under which it is stored, and follows the status of its execution."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    run = h.client.create_run(flow)
+    execution = await run.start()
+    await h.result(execution)
+    [stored] = (await h.client.runs()).items
+    assert (run.id, run.status) == (execution.id, execution.status) == (stored.id, "completed")
+
+
+@scenario(1)
+async def a_run_has_the_options_that_it_was_created_with(h: Harness) -> None:
+    """Run.options are those of with_options, and the start stores them."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    run = h.client.create_run(flow.with_options(RunOptions[None](labels={"city": "Tokyo"})))
+    assert run.options == RunOptions(labels={"city": "Tokyo"})
+    assert (await run.start()).snapshot.labels == {"city": "Tokyo"}
+
+
+@scenario(1)
+async def progress_is_what_the_run_last_reported(h: Harness) -> None:
+    """Progress is 0 of 0 until the run reports it, and its total stays 0 while it is unknown."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        for report in ((1,), (2, 3, "nearly")):
+            await ctx.wait_for_approval("go?")
+            ctx.report_progress(*report)
+        await ctx.wait_for_approval("go?")
+
+    execution = await h.start(flow)
+    for expected in ((0, 0, None), (1, 0, None), (2, 3, "nearly")):
+        await h.status(execution)
+        assert (execution.progress.current, execution.progress.total, execution.progress.message) == expected
+        await execution.approve()
+    await h.result(execution)
+
+
+@scenario(1)
 async def the_same_run_started_again_is_the_same_execution(h: Harness) -> None:
     """Starting the same run again, even at the same time, returns the same execution."""
 
