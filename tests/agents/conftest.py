@@ -15,6 +15,7 @@ _FRAMEWORKS = {
     "test_langgraph*.py": "deepagents",
     "test_openai*.py": "agents",
     "test_pydantic_ai*.py": "pydantic_ai",
+    "test_recorded_runs.py": "deepagents",
     "test_research*.py": "pydantic_ai",
     "test_stopping.py": "deepagents",
     "test_suite.py": "deepagents",

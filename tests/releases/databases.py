@@ -2,7 +2,8 @@
 
 ``sqlite-REV.sql`` and ``postgres-REV.sql`` hold the runs that release REV started. If REV is an earlier release, this
 one has upgraded or moved its file. The ``.json`` beside a dump names the runs, and has the results and effects with
-which REV itself finished them.
+which REV itself finished them. From 0.3.0 on, it also has the calls of `programs.bank` with their idempotency keys:
+`payments_before` the dump, and `payments` after it.
 """
 
 import contextlib
@@ -11,7 +12,10 @@ import json
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tempfile
+from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 
 import apsw
@@ -34,8 +38,15 @@ def manifest_of(dump: Path) -> dict:
     return json.loads(dump.with_suffix(".json").read_text(encoding="utf-8"))
 
 
+def wrongly_keyed(manifest: dict, finished: dict) -> list[str]:
+    """The payments that were repeated with another idempotency key, or that got the key of another payment."""
+    payments = {(name, key) for name, key in (*manifest.get("payments_before", ()), *finished["payments"])}
+    names, keys = Counter(name for name, _ in payments), Counter(key for _, key in payments)
+    return sorted({name for name, key in payments if names[name] > 1 or keys[key] > 1})
+
+
 def checksum_of(module: str) -> str:
-    return hashlib.sha256((PROGRAMS / f"{module}.py").read_bytes()).hexdigest()
+    return hashlib.sha256((PROGRAMS / f"{module.replace('.', '/')}.py").read_bytes()).hexdigest()
 
 
 def load_sqlite(dump: Path, path: Path) -> str:
@@ -57,11 +68,32 @@ def load_postgres(dump: Path, server_url: str, schema: str) -> str:
     return f"{server_url}?schema={schema}"
 
 
-def finish(checkout: Path, url: str, manifest: dict) -> dict:
-    """Finish the runs with the code of a checkout, and return their `results` and `effects`."""
+def finish(checkout: Path, url: str, manifest: dict, **variables: str) -> dict:
+    """Finish the runs with the code of a checkout, and return their `results`, `effects` and `payments`."""
     return json.loads(
-        _python(checkout, PROGRAMS.parent, "-m", "programs", url, input=json.dumps(manifest), PHASE="after")
+        _python(
+            checkout, PROGRAMS.parent, "-m", "programs", url, input=json.dumps(manifest), PHASE="after", **variables
+        )
     )
+
+
+@contextlib.contextmanager
+def scratch_copy(checkout: Path) -> Iterator[Path]:
+    """A folder for `store`. Stored tracebacks name source files, and should not name the maintainer's folders."""
+    with tempfile.TemporaryDirectory(prefix="release-") as temporary:
+        scratch = Path(temporary)
+        for source in (checkout / "src", PROGRAMS):
+            shutil.copytree(source, scratch / source.name, ignore=shutil.ignore_patterns("__pycache__"))
+        (scratch / "python").symlink_to(sys.base_prefix)
+        (scratch / "site-packages").symlink_to(sysconfig.get_path("purelib"))
+        yield scratch
+
+
+def store(scratch: Path, url: str, *modules: str, **variables: str) -> dict:
+    """Start the runs of these modules, or of the usual ones, and return the manifest so far."""
+    variables |= {"PYTHONHOME": f"{scratch}/python", "PYTHONPATH": f"{scratch}/src:{scratch}/site-packages"}
+    manifest = json.loads(_python(scratch, scratch, "-m", "programs", url, *modules, PHASE="before", **variables))
+    return manifest | {"modules": {module: checksum_of(module) for module in manifest["modules"]}}
 
 
 def record(checkout: Path, folder: Path) -> None:
@@ -72,16 +104,12 @@ def record(checkout: Path, folder: Path) -> None:
     target.mkdir(parents=True, exist_ok=True)
     earlier = RELEASES[: RELEASES.index(release)] if release in RELEASES else RELEASES
     inherited = {one: RECORDED / one / "databases" / f"sqlite-{one}.sql" for one in earlier}
-    with tempfile.TemporaryDirectory(prefix="release-") as temporary:
-        # Stored tracebacks name source files, and should not name the maintainer's folders.
-        scratch = Path(temporary)
-        for source in (checkout / "src", PROGRAMS):
-            shutil.copytree(source, scratch / source.name, ignore=shutil.ignore_patterns("__pycache__"))
+    with scratch_copy(checkout) as scratch:
         _record_own(scratch, str(scratch / "runs.db"), dump_sqlite, target / f"sqlite-{release}.sql")
         for one, dump in inherited.items():
             url = load_sqlite(dump, scratch / f"{one}.db")
             osp(scratch, "list", "--db", url)
-            _write(target / dump.name, dump_sqlite(url), manifest_of(dump))
+            write(target / dump.name, dump_sqlite(url), manifest_of(dump))
         if (checkout / "src" / "osprotocol" / "_postgres").is_dir():
             _record_postgres(scratch, inherited, target / f"postgres-{release}.sql")
     golden.record(checkout, folder)
@@ -105,21 +133,27 @@ def _record_postgres(scratch: Path, inherited: dict[str, Path], own: Path) -> No
     for one, dump in inherited.items():
         with Server(binaries) as server:
             osp(scratch, "move", f"{one}.db", f"{server.url}?schema={_SCHEMA}")
-            _write(own.with_name(f"postgres-{one}.sql"), dump_schema(server.url), manifest_of(dump))
+            write(own.with_name(f"postgres-{one}.sql"), dump_schema(server.url), manifest_of(dump))
 
 
 def _record_own(scratch: Path, url: str, dump_of, dump: Path) -> None:
-    manifest = json.loads(_python(scratch, scratch, "-m", "programs", url, PHASE="before"))
-    manifest["modules"] = {module: checksum_of(module) for module in manifest["modules"]}
+    manifest = store(scratch, url)
     text = dump_of(url)
     manifest |= finish(scratch, url, manifest)
-    for name, result in manifest["results"].items():
-        if isinstance(result, dict) and result.get("status") != "cancelled":
+    require_finished(manifest["results"])
+    write(dump, text, manifest)
+
+
+def require_finished(result_by_name: dict) -> None:
+    for name, result in result_by_name.items():
+        parts = [
+            one for one in (result if isinstance(result, list) else ()) if isinstance(one, dict) and "requests" in one
+        ]
+        if any(isinstance(one, dict) and one.get("status") != "cancelled" for one in (result, *parts)):
             raise RuntimeError(f"the release cannot finish its own scenario {name!r}: {result}")
-    _write(dump, text, manifest)
 
 
-def _write(dump: Path, text: str, manifest: dict) -> None:
+def write(dump: Path, text: str, manifest: dict) -> None:
     dump.write_text(text, encoding="utf-8")
     dump.with_suffix(".json").write_text(json.dumps(manifest, indent=1) + "\n", encoding="utf-8")
 

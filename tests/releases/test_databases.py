@@ -2,12 +2,14 @@
 
 import json
 from collections import Counter
+from decimal import Decimal
 
 import pytest
 
 from osprotocol import Context, Workflow, connect
-from osprotocol.errors import AlreadyRetriedError, InvalidNameError, NotAnApproverError
-from tests.releases import databases, migrations
+from osprotocol.errors import AlreadyRetriedError, CallError, InvalidNameError, NotAnApproverError
+from tests.patience import PATIENCE_S
+from tests.releases import agent_runs, databases, migrations
 from tests.releases.catalog import RECORDED, RELEASES, ROOT
 from tests.services.opening import services_of
 
@@ -38,6 +40,7 @@ def assert_finishes(url, dump):
     finished = databases.finish(ROOT, url, manifest)
     assert finished["results"] == manifest["results"]
     assert Counter(finished["effects"]) == Counter(manifest["effects"])
+    assert databases.wrongly_keyed(manifest, finished) == []
 
 
 @pytest.mark.slow
@@ -71,6 +74,12 @@ def test_a_check_replays_the_runs_without_upgrading_the_schema(url, dump, server
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_program_of_a_release_is_unchanged(release):
     recorded = databases.manifest_of(RECORDED / release / "databases" / f"sqlite-{release}.sql")["modules"]
+    assert {module: databases.checksum_of(module) for module in recorded} == recorded
+
+
+@pytest.mark.parametrize("release", agent_runs.DUMP_BY_RELEASE)
+def test_the_agents_of_a_release_are_unchanged(release):
+    recorded = databases.manifest_of(agent_runs.DUMP_BY_RELEASE[release])["modules"]
     assert {module: databases.checksum_of(module) for module in recorded} == recorded
 
 
@@ -166,3 +175,18 @@ async def test_a_stored_group_stays_a_group(url, dump):
     async with connect(url, worker=False) as client:
         with pytest.raises(InvalidNameError):
             await (await run_of(client, dump, "group_quorum")).approve(by="@finance")
+
+
+@each_dump(started_by="f22270a5")
+async def test_a_repeated_call_gets_its_stored_reply(url, dump):
+    async with connect(url, worker=False) as client:
+        run = await run_of(client, dump, "waiting_for_a_call")
+        assert await run.call("add", "tea", id="tea", timeout=PATIENCE_S) == Decimal("1.50")
+
+
+@each_dump(started_by="f22270a5")
+async def test_a_repeated_call_gets_its_stored_rejection(url, dump):
+    async with connect(url, worker=False) as client:
+        run = await run_of(client, dump, "answered_calls: failed")
+        with pytest.raises(CallError, match="sold out"):
+            await run.call("add", "gold", id="gold", timeout=PATIENCE_S)

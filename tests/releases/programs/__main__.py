@@ -1,4 +1,4 @@
-"""``PHASE=before python -m programs URL`` stores runs. ``PHASE=after`` finishes those named on standard input."""
+"""``PHASE=before python -m programs URL [MODULE...]`` stores runs. ``PHASE=after`` finishes those on standard input."""
 
 import asyncio
 import importlib
@@ -11,9 +11,12 @@ from datetime import UTC, datetime
 import osprotocol
 from osprotocol._clock import SystemClock
 
+from .bank import PAYMENTS
 from .scenario import EFFECTS, PHASE, SCENARIOS
 
-_PATIENCE_S = 90
+_PATIENCE_S = 200
+_IS_FIRST = not hasattr(osprotocol.Context, "continue_with")
+_SUBJECTS_OF_THE_FOURTH = ("stops", "unions", "sets", "positions", "conversations", "queues")
 
 
 class PastClock(SystemClock):
@@ -26,21 +29,30 @@ class PastClock(SystemClock):
 
 
 def load(modules):
+    """Import the modules, and return the `SETTINGS` that they need for `connect`."""
+    settings = {}
     for module in modules:
-        importlib.import_module(f"{__package__}.{module}")
+        settings |= getattr(importlib.import_module(f"{__package__}.{module}"), "SETTINGS", {})
+    return settings
 
 
-async def store(url):
-    is_first = not hasattr(osprotocol.Context, "continue_with")
-    modules = ["arguments", "waits", "retries", "outcomes", "first_release" if is_first else "second_release"]
+def usual_modules():
+    modules = ["arguments", "waits", "retries", "outcomes", "first_release" if _IS_FIRST else "second_release"]
     if osprotocol.__version__ != "0.1.0":
         modules.append("third_release")
-    load(modules)
+    if hasattr(osprotocol.Context, "publish"):
+        # The shared modules get checksums too: an edit there would give the workflows another code version.
+        modules += ["scenario", "bank", *(f"fourth_release.{subject}" for subject in _SUBJECTS_OF_THE_FOURTH)]
+    return modules
+
+
+async def store(url, modules):
+    settings = load(modules)
     socket.gethostname = lambda: "somewhere"
-    connect = osprotocol.connect if is_first else sys.modules["osprotocol.connect"].connect_hooked
-    async with asyncio.timeout(_PATIENCE_S), connect(url, clock=PastClock(), linger_ms=0) as client:
+    connect = osprotocol.connect if _IS_FIRST else sys.modules["osprotocol.connect"].connect_hooked
+    async with asyncio.timeout(_PATIENCE_S), connect(url, clock=PastClock(), linger_ms=0, **settings) as client:
         runs = {name: (await prepare(client)).id for name, (prepare, _) in SCENARIOS.items()}
-        print(json.dumps({"modules": modules, "runs": runs}), flush=True)
+        print(json.dumps({"modules": modules, "runs": runs, "payments_before": sorted(PAYMENTS)}), flush=True)
         os._exit(0)  # a crash, while steps are running
 
 
@@ -49,13 +61,15 @@ async def finish_one(client, name, run_id):
 
 
 async def finish(url, stored):
-    load(stored["modules"])
-    async with osprotocol.connect(url, durability="off") as client:
+    settings = load(stored["modules"])
+    async with osprotocol.connect(url, durability="off", **settings) as client:
         finishing = [asyncio.wait_for(finish_one(client, *run), _PATIENCE_S) for run in stored["runs"].items()]
         results = await asyncio.gather(*finishing, return_exceptions=True)
     results = [{"raised": repr(one)} if isinstance(one, Exception) else one for one in results]
-    print(json.dumps({"results": dict(zip(stored["runs"], results, strict=True)), "effects": sorted(EFFECTS)}))
+    result_by_name = dict(zip(stored["runs"], results, strict=True))
+    print(json.dumps({"results": result_by_name, "effects": sorted(EFFECTS), "payments": sorted(PAYMENTS)}))
 
 
 if __name__ == "__main__":
-    asyncio.run(store(sys.argv[1]) if PHASE == "before" else finish(sys.argv[1], json.load(sys.stdin)))
+    _, url, *modules = sys.argv
+    asyncio.run(store(url, modules or usual_modules()) if PHASE == "before" else finish(url, json.load(sys.stdin)))

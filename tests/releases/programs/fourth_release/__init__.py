@@ -1,0 +1,1 @@
+"""What 0.3.0 added, and code whose records change after it."""
