@@ -13,7 +13,7 @@ from osprotocol._sqlite.database import SCHEMA_VERSION
 from osprotocol._sqlite.replay_check import check_replays
 from osprotocol.errors import EngineError, InvalidOptionError, StorageFullError
 from tests.releases import databases
-from tests.releases.catalog import RECORDED, ROOT, check_out, is_in_history
+from tests.releases.catalog import RECORDED, RELEASES, ROOT, check_out, is_in_history
 
 REPLICA = """
 CREATE TABLE replica (
@@ -116,8 +116,12 @@ async def test_a_file_is_not_upgraded_under_a_running_worker(tmp_path):
             await open_and_close(tmp_path / "runs.db")
 
 
+def is_upgraded(release):
+    return f"PRAGMA user_version = {SCHEMA_VERSION};" not in dump_of(release).read_text(encoding="utf-8")
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("release", ["376b92e", "62416b8"])
+@pytest.mark.parametrize("release", [*filter(is_upgraded, RELEASES)])
 async def test_the_old_release_finishes_its_runs_in_the_copy(release, tmp_path):
     if not is_in_history(release):
         pytest.skip(f"this checkout lacks {release}")

@@ -4,8 +4,9 @@ import asyncio
 import json
 import subprocess
 import sys
-from contextlib import asynccontextmanager, closing
+from contextlib import ExitStack, asynccontextmanager, closing, contextmanager
 from datetime import timedelta
+from functools import cache
 from pathlib import Path
 
 import apsw
@@ -13,7 +14,7 @@ import psycopg
 import pytest
 
 from osprotocol import __version__, _limits, connect
-from osprotocol._lifecycle.formats import NEWEST_FORMAT
+from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, STABLE_REPLAY
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.processes.waiting import until as eventually
@@ -23,6 +24,20 @@ from tests.releases.rolling import flows
 from tests.releases.test_clients import checked_out
 
 pytestmark = pytest.mark.postgres
+
+FORMAT_BY_RELEASE = {"62416b8": FIRST_FORMAT, "762eaf45": FIRST_FORMAT, "f22270a5": STABLE_REPLAY}
+"""The newest format that each release with PostgreSQL knows."""
+
+
+def each_release(has_format):
+    releases = [one for one in catalog.RELEASES[1:] if has_format(FORMAT_BY_RELEASE[one])]
+    return pytest.mark.parametrize("old", releases, indirect=True)
+
+
+OF_ANY_FORMAT = each_release(lambda format: True)
+OF_AN_OLDER_FORMAT = each_release(lambda format: format < NEWEST_FORMAT)
+BEFORE_FORMATS = each_release(lambda format: format == FIRST_FORMAT)
+SINCE_FORMATS = each_release(lambda format: format > FIRST_FORMAT)
 
 
 class OldWorker:
@@ -41,14 +56,31 @@ def sql(url, text, *arguments):
         return cursor.fetchall() if cursor.description else None
 
 
-@pytest.fixture(scope="module", params=["62416b8", "762eaf45"])
-def old(request, server, tmp_path_factory):
-    environment = catalog.environment_of(checked_out(request.param, tmp_path_factory.mktemp("release")))
+@contextmanager
+def working(checkout, server):
+    environment = catalog.environment_of(checkout)
     url, pipes = f"{server.url}?schema={new_schema()}", {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     command = [sys.executable, "-m", "rolling", url]
     with subprocess.Popen(command, cwd=Path(__file__).parent, env=environment, text=True, **pipes) as process:
         yield OldWorker(process, url)
         process.kill()
+
+
+@pytest.fixture(scope="module")
+def worker_of(server, tmp_path_factory):
+    """Starts the worker of each release once, in whichever order the tests need them."""
+    with ExitStack() as workers:
+
+        @cache
+        def start(release):
+            return workers.enter_context(working(checked_out(release, tmp_path_factory.mktemp("release")), server))
+
+        yield start
+
+
+@pytest.fixture
+def old(request, worker_of):
+    return worker_of(request.param)
 
 
 @asynccontextmanager
@@ -94,6 +126,7 @@ def crash(old, run_id, deaths):
     sql(old.url, "UPDATE runs SET owner = 999999, executing = 1, deaths = %s WHERE id = %s", deaths, run_id)
 
 
+@OF_ANY_FORMAT
 async def test_it_continues_a_run_that_uses_nothing_new(old):
     run = await parked(old, flows.plain, True)
     async with only_old(old) as client:
@@ -101,11 +134,13 @@ async def test_it_continues_a_run_that_uses_nothing_new(old):
         assert await (await client.get(run.id)).result != __version__
 
 
+@OF_ANY_FORMAT
 async def test_it_starts_a_run_in_the_callers_transaction(old):
     async with only_old(old):
         assert old.do("start in a transaction") is None
 
 
+@BEFORE_FORMATS
 async def test_it_leaves_a_run_that_has_drawn_a_uuid(old):
     run = await parked(old, flows.drawing)
     async with only_old(old) as client:
@@ -115,6 +150,7 @@ async def test_it_leaves_a_run_that_has_drawn_a_uuid(old):
 
 
 @pytest.mark.parametrize(("wait", "verb"), [("approval", "approve"), ("message", "send"), ("child", "approve")])
+@OF_AN_OLDER_FORMAT
 async def test_it_stores_what_the_run_waits_for_and_leaves_the_run(old, wait, verb):
     run = await parked(old, flows.modern, wait)
     async with only_old(old) as client:
@@ -123,6 +159,7 @@ async def test_it_stores_what_the_run_waits_for_and_leaves_the_run(old, wait, ve
     assert await result_of(old, run.id) == __version__
 
 
+@OF_AN_OLDER_FORMAT
 async def test_a_run_with_only_this_worker_says_why_it_is_stuck(old):
     run = await parked(old, flows.modern, "message")
     async with only_old(old) as client:
@@ -130,6 +167,7 @@ async def test_a_run_with_only_this_worker_says_why_it_is_stuck(old):
         await until(await client.get(run.id), lambda run: "too old for this run" in run.snapshot.stuck)
 
 
+@OF_AN_OLDER_FORMAT
 async def test_it_fires_a_timer_and_leaves_the_run(old):
     run = await parked(old, flows.modern, "approval")
     sql(old.url, "UPDATE requests SET expires_at = 1 WHERE id = %s", run.waiting_on[0].request_id)
@@ -140,6 +178,7 @@ async def test_it_fires_a_timer_and_leaves_the_run(old):
     assert await result_of(old, run.id) == __version__
 
 
+@OF_AN_OLDER_FORMAT
 async def test_it_recovers_the_run_from_a_crash_and_leaves_it(old):
     run = await parked(old, flows.modern, "message")
     async with only_old(old) as client:
@@ -158,10 +197,12 @@ async def poisoned(old):
         return (await asked(await client.get(run.id))).requests[0]
 
 
+@BEFORE_FORMATS
 async def test_the_crashes_that_it_recovers_count_toward_poison(old):
     assert (await poisoned(old)).payload == {"reason": "poison"}
 
 
+@BEFORE_FORMATS
 async def test_its_answer_to_an_attention_request_is_rejected_with_its_claim(old):
     request = await poisoned(old)
     async with only_old(old) as client:
@@ -170,6 +211,7 @@ async def test_its_answer_to_an_attention_request_is_rejected_with_its_claim(old
 
 
 @pytest.mark.parametrize("verb", ["retry", "fork"])
+@BEFORE_FORMATS
 async def test_it_cannot_copy_the_journal(old, verb):
     run = await parked(old, flows.modern, "nothing", broken=["step"])
     async with only_old(old) as client:
@@ -177,6 +219,7 @@ async def test_it_cannot_copy_the_journal(old, verb):
         assert (await client.get(run.id)).snapshot.successor is None
 
 
+@OF_ANY_FORMAT
 async def test_it_continues_the_parent_of_a_child_that_has_completed(old):
     run = await parked(old, flows.parent)
     async with only_old(old) as client:
@@ -184,6 +227,7 @@ async def test_it_continues_the_parent_of_a_child_that_has_completed(old):
         assert [one == __version__ for one in await (await client.get(run.id)).result] == [True, False]
 
 
+@OF_AN_OLDER_FORMAT
 async def test_it_leaves_the_parent_that_would_retry_a_failed_child(old):
     run = await parked(old, flows.parent, broken=["step"])
     async with only_old(old) as client:
@@ -192,6 +236,7 @@ async def test_it_leaves_the_parent_that_would_retry_a_failed_child(old):
     assert await result_of(old, run.id) == [__version__] * 2
 
 
+@OF_AN_OLDER_FORMAT
 async def test_of_two_stopped_runs_its_code_tries_only_the_one_that_it_can_read(old):
     modern, plain = [await parked(old, flows.edited, is_modern) for is_modern in (True, False)]
     async with only_new(old, "code") as client:
@@ -215,6 +260,7 @@ async def test_a_backup_and_a_move_keep_the_format(old, server, tmp_path):
 
 
 @pytest.mark.parametrize("options", [{"queue": "default"}, {"expires": 3_600}])
+@BEFORE_FORMATS
 async def test_it_reads_but_leaves_a_run_with_a_newer_option_from_the_callers_transaction(old, options):
     async with only_old(old):
         async with await psycopg.AsyncConnection.connect(old.url.partition("?")[0]) as connection:
@@ -224,6 +270,7 @@ async def test_it_reads_but_leaves_a_run_with_a_newer_option_from_the_callers_tr
     assert await result_of(old, run.id) == __version__
 
 
+@BEFORE_FORMATS
 async def test_it_leaves_the_ticks_of_a_schedule_with_a_newer_option(old):
     async with only_old(old) as client:
         for name, flow in (("new", flows.plain.with_options(queue="default")), ("old", flows.plain)):
@@ -234,9 +281,67 @@ async def test_it_leaves_the_ticks_of_a_schedule_with_a_newer_option(old):
     assert (new.workflow, new.missed, new.last_run) == (flows.plain.name, 0, None)
 
 
+@BEFORE_FORMATS
 async def test_a_pause_warns_that_it_is_ignored(old, caplog):
     async with only_old(old) as client:
         while "has an older osprotocol and ignores this pause" not in caplog.text:  # until it has listed its workflows
             await client.pause_queue("default")
         assert await (await flows.plain.start(False)).result != __version__
         await client.resume_queue("default")
+
+
+@SINCE_FORMATS
+async def test_it_repeats_the_uuid_that_todays_worker_has_drawn(old):
+    run = await parked(old, flows.drawing)
+    async with only_old(old) as client:
+        assert old.do("approve", run.id) is None
+        assert await (await client.get(run.id)).result == run.waiting_on[0].prompt
+
+
+@SINCE_FORMATS
+async def test_it_leaves_a_run_in_a_format_that_is_yet_to_come(old):
+    run = await parked(old, flows.modern, "message")
+    sql(old.url, "UPDATE runs SET format = %s WHERE id = %s", NEWEST_FORMAT + 1, run.id)
+    async with only_old(old) as client:
+        assert old.do("send", run.id, "go") is None
+        await assert_left(client, run.id)
+
+
+@pytest.mark.parametrize("options", [{"queue": "default"}, {"expires": 3_600}])
+@SINCE_FORMATS
+async def test_it_executes_a_run_with_an_option_that_it_knows(old, options):
+    async with only_old(old):
+        assert await (await flows.plain.with_options(**options).start(False)).result != __version__
+
+
+@SINCE_FORMATS
+async def test_it_obeys_a_pause(old, caplog):
+    async with only_old(old) as client:
+        await client.pause_workflow(flows.plain.name)
+        while "no running worker has" in caplog.text or "has not confirmed" in caplog.text:
+            caplog.clear()
+            await client.pause_workflow(flows.plain.name)
+        try:
+            run = await flows.plain.start(False)
+            await asked(await flows.drawing.start())
+            assert (await run.refresh()).status == "pending"
+        finally:
+            await client.resume_workflow(flows.plain.name)
+        assert await run.result != __version__
+
+
+@pytest.mark.parametrize("verb", ["retry", "fork"])
+@SINCE_FORMATS
+async def test_it_cannot_copy_a_journal_in_a_format_that_is_yet_to_come(old, verb):
+    run = await parked(old, flows.modern, "nothing", broken=["step"])
+    sql(old.url, "UPDATE runs SET format = %s WHERE id = %s", NEWEST_FORMAT + 1, run.id)
+    async with only_old(old):
+        assert "records of a newer osprotocol" in old.do(verb, run.id)
+
+
+@SINCE_FORMATS
+async def test_it_reports_a_run_that_keeps_crashing_todays_workers(old):
+    run = await parked(old, flows.modern, "message")
+    async with only_old(old) as client:
+        crash(old, run.id, _limits.DEATHS_BEFORE_POISON - 1)
+        assert (await asked(await client.get(run.id))).requests[0].payload == {"reason": "poison"}
