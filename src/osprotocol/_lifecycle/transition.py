@@ -226,7 +226,13 @@ def _update_active_clock(state: RunState, status: RunStatus, now: int) -> None:
         if counting:
             state.active_since = now
     elif not counting:
-        state.active_us += max(0, now - state.active_since)
+        stop_active_clock(state, now)
+
+
+def stop_active_clock(state: RunState, at: int) -> None:
+    """Stop the active clock as of that instant, if it is running."""
+    if state.active_since is not None:
+        state.active_us += max(0, at - state.active_since)
         state.active_since = None
 
 

@@ -188,6 +188,26 @@ async def time_after_the_workers_death_does_not_count(h: Harness) -> None:
 
 
 @scenario(6, CLOCK, CRASH)
+async def downtime_after_the_end_of_a_sleep_does_not_count(h: Harness) -> None:
+    """If no worker is there when a parked run's sleep ends, the active clock counts the sleep and no more."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.sleep(60)
+        await ctx.wait_for_approval("go?")
+
+    execution = await h.start(flow, options=_limit(100_000))
+    await h.advance(30)
+    await h.client.close()
+    await h.advance(600)
+    h.client = await h.connect()
+    await h.advance(0.001)
+    execution = await h.again(execution)
+    assert await h.status(execution) is RunStatus.AWAITING
+    assert execution.snapshot.timeout_left_ms == 40_000
+
+
+@scenario(6, CLOCK, CRASH)
 async def the_clock_survives_a_restart(h: Harness) -> None:
     """What an attempt had used of its time before a restart counts after it."""
 
