@@ -10,6 +10,7 @@ POSSIBLE = [scenario for scenario in SCENARIOS if scenario.needs <= HttpHarness.
 
 # Functions do not travel: who starts a run over HTTP cannot give it any (contract, section 9).
 NOT_OVER_HTTP = {
+    "a_start_replaces_only_the_functions_that_it_gives",
     "async_callbacks_are_awaited_before_the_result",
     "callbacks_of_the_workflow_work_after_a_restart",
     "callbacks_outlive_a_chapter",

@@ -3,11 +3,12 @@
 import asyncio
 
 from osprotocol.context import Context
-from osprotocol.errors import InvalidOptionError, RunFailedError
+from osprotocol.errors import CancelVetoedError, InvalidOptionError, RunFailedError
 from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunStatus
-from tests.conformance.scenarios.harness import CALLBACKS, CRASH, SEVERAL_CLIENTS, Harness, refused
+from osprotocol.protocol.timeout import Timeout
+from tests.conformance.scenarios.harness import CALLBACKS, CLOCK, CRASH, SEVERAL_CLIENTS, Harness, refused
 from tests.conformance.scenarios.scenario import scenario
 
 
@@ -149,6 +150,38 @@ async def after_cancel_may_take_no_argument(h: Harness) -> None:
     await execution.cancel("enough")
     await h.settle()
     assert h.ledger == ["after"]
+
+
+@scenario(9)
+async def a_cancel_option_of_the_start_keeps_the_workflows_veto(h: Harness) -> None:
+    """The workflow's before_cancel also judges a run that was started with a Cancel without one."""
+
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    defined = h.define(flow, options=RunOptions(cancel=Cancel(before_cancel=lambda: False)))
+    execution = await h.start(defined, options=RunOptions(cancel=Cancel(reason="usual")))
+    with refused(CancelVetoedError):
+        await execution.cancel()
+
+
+@scenario(9, CALLBACKS, CLOCK)
+async def a_start_replaces_only_the_functions_that_it_gives(h: Harness) -> None:
+    """A function in the timeout or retry of a start replaces the workflow's function of that name, and no other."""
+
+    async def flow(ctx: Context) -> None:
+        await ctx.sleep(60)
+
+    defaults = RunOptions(
+        timeout=Timeout(ms=9_000, on_timeout_callback=lambda: h.ledger.append("timeout of the workflow")),
+        retry=Retry(should_retry=lambda error: "retry of the start" not in h.ledger, on_retry=lambda error, n: 1 / 0),
+    )
+    retry = Retry(9, delay_ms=0, on_retry=lambda error, n: h.ledger.append("retry of the start"))
+    options = RunOptions(timeout=Timeout(ms=1_000), retry=retry)
+    execution = await h.start(h.define(flow, options=defaults), options=options)
+    await h.advance(20)
+    await h.error(execution, RunFailedError)
+    assert sorted(h.ledger) == ["retry of the start", "timeout of the workflow", "timeout of the workflow"]
 
 
 @scenario(9, CALLBACKS, CRASH)

@@ -91,7 +91,7 @@ class StartCommands:
             policy=with_starters(policy, starters) if starters else policy,
             labels=labels_of(workflow, data, options) if has_labels else "{}",
             idempotency_key=options.idempotency_key,
-            judged=cancel is not None and cancel.before_cancel is not None,
+            judged=cancel is not None and any(one and one.before_cancel for one in (cancel, default.cancel)),
             start_at=None if options.start_at is None else self._instant(options.start_at),
             line=None if limit is None else admission.queue_of(workflow, data, limit),
             limit_source=None

@@ -33,7 +33,6 @@ from osprotocol._values.redaction import redact_text
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
 from osprotocol.workflow import Workflow, any_has_functions, known_workflows
@@ -101,21 +100,16 @@ class Callbacks:
         if options is not None and options.has_functions:
             self._options_by_run[run_id] = options
 
-    def options_of(self, attempt: Attempt) -> RunOptions:
-        """Return the options whose functions apply to a run: those of its start, else those of its workflow."""
-        given = self._options_by_run.get(attempt.id) or RunOptions()
-        default = attempt.workflow.options
-        return RunOptions(
-            timeout=given.timeout or default.timeout,
-            retry=given.retry or default.retry,
-            cancel=given.cancel or default.cancel,
-        )
+    def function_of(self, attempt: Attempt, option: str, name: str) -> Callable[..., Any] | None:
+        """Return a function of a run's timeout, retry or cancel: that of its start, else that of its workflow."""
+        given, default = self._options_by_run.get(attempt.id), attempt.workflow.options
+        return getattr(getattr(given, option, None), name, None) or getattr(getattr(default, option), name, None)
 
-    async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
+    async def should_retry(self, attempt: Attempt, function: Callable[..., Any] | None, error: Exception) -> bool:
         """Return the verdict of ``Retry.should_retry``: True if there is none, False if it raises."""
-        if retry.should_retry is None:
+        if function is None:
             return True
-        return bool(await self.call_back(attempt.key, "should_retry", retry.should_retry, error, default=False))
+        return bool(await self.call_back(attempt.key, "should_retry", function, error, default=False))
 
     async def call_back(
         self,

@@ -162,14 +162,14 @@ class Completer:
     async def _failure(self, attempt: Attempt, error: Exception) -> c.Fail:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt."""
         policy = parse_policy(attempt.state.policy)
-        retry = self._callbacks.options_of(attempt).retry
         again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
         self._log_error(attempt, f"attempt {attempt.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
-        if again and retry is not None:
-            again = after_ms is not None or await self._callbacks.should_retry(attempt, retry, error)
-            if again and retry.on_retry is not None:
-                await self._callbacks.call_back(attempt.key, "on_retry", retry.on_retry, error, attempt.state.attempt)
+        if again and after_ms is None:
+            should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
+            again = await self._callbacks.should_retry(attempt, should_retry, error)
+        if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
+            await self._callbacks.call_back(attempt.key, "on_retry", on_retry, error, attempt.state.attempt)
         info, causes = error_info(error), causes_of(error)
         if causes:
             info["details"] = {"position": causes[0]}
@@ -182,10 +182,9 @@ class Completer:
 
     async def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel``. Only False vetoes the cancel; an exception or five seconds of silence does not."""
-        cancel = self._callbacks.options_of(attempt).cancel
         veto = False
-        if cancel is not None and cancel.before_cancel is not None:
-            verdict = self._callbacks.call_back(attempt.key, "before_cancel", cancel.before_cancel)
+        if (before_cancel := self._callbacks.function_of(attempt, "cancel", "before_cancel")) is not None:
+            verdict = self._callbacks.call_back(attempt.key, "before_cancel", before_cancel)
             try:
                 veto = await asyncio.wait_for(verdict, _limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
@@ -204,8 +203,7 @@ class Completer:
             return
         attempt.timing_out = True
         policy = parse_policy(state.policy)
-        timeout = self._callbacks.options_of(attempt).timeout
-        callback = timeout.on_timeout_callback if timeout is not None else None
+        callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
         def passed(operation: Operation) -> None:
             attempt.timing_out = False

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from osprotocol._store.reader_pool import ReaderPool
     from osprotocol._store.transaction import Transaction
     from osprotocol._store.writer import Writer
-    from osprotocol.protocol.retry import Retry
     from osprotocol.protocol.run import RunOptions
     from osprotocol.workflow import Workflow
 
@@ -103,7 +102,7 @@ class Host(Protocol):
 
     # The user's callbacks.
 
-    async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
+    async def should_retry(self, attempt: Attempt, function: Callable[..., Any] | None, error: Exception) -> bool:
         """Return the verdict of the retry's `should_retry` function."""
 
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:

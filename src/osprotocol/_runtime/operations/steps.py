@@ -492,7 +492,7 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
         return False
     if isinstance(error, RetryLater):
         delay = error.after_ms * US_PER_MS
-    elif await attempt.worker.should_retry(attempt, retry, error):
+    elif await attempt.worker.should_retry(attempt, retry.should_retry, error):
         backoff_us = first_release.step_backoff_us if attempt.state.is_from_first_release else step_backoff_us
         delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
         delay = max(delay, vars(error).get(NOT_BEFORE, 0))
