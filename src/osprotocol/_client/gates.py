@@ -94,7 +94,7 @@ class Gates:
                 if found.status not in ("open", "cancelled"):
                     return found
                 if found.status == "cancelled" or has_ended:
-                    raise InvalidTransitionError(
-                        self._latest().run_id, "wait for an answer", self._latest().status.value
-                    )
+                    run = self._latest()
+                    why = "" if run.status.is_final else "the request was cancelled"
+                    raise InvalidTransitionError(run.run_id, "wait for an answer", run.status.value, why)
                 await queue.get()

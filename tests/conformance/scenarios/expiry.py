@@ -252,6 +252,20 @@ async def gates_are_no_part_of_the_journal(h: Harness) -> None:
 
 
 @scenario(8)
+async def a_cancel_tells_the_caller_of_an_open_gate(h: Harness) -> None:
+    """Whoever waits at a gate is told of a cancel, even while the run still cleans up."""
+    latch = Latch()
+    execution = await h.start_cleaning(latch)
+    gate = asyncio.create_task(execution.wait_for_input("how many?"))
+    await h.until(lambda: len(execution.requests) == 2)
+    await execution.cancel()
+    with refused(InvalidTransitionError) as caught:
+        await gate
+    latch.opened.set()
+    assert str(caught.error).endswith("because the request was cancelled")
+
+
+@scenario(8)
 async def a_gate_on_a_final_run_is_an_error(h: Harness) -> None:
     """A gate on a final run is refused with its status."""
 
