@@ -79,6 +79,11 @@ def test_the_error_for_a_dict_shows_the_call_to_write(taker, option):
     assert str(caught.value).endswith(f".{option}: cannot be a dict; write {call}")
 
 
+def test_the_error_for_all_options_in_one_dict_shows_the_call_to_write():
+    with pytest.raises(InvalidOptionError, match=r"write RunOptions\(timeout=\.\.\., on_failed=\.\.\.\)"):
+        RunOptions({"timeout": {"ms": 30000}, "onFailed": print})
+
+
 async def test_the_error_for_an_approval_config_as_a_dict_shows_the_call_to_write():
     async with testing.connect():
         execution = await fetch.start("url")

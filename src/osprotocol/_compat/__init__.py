@@ -92,6 +92,7 @@ def _fits(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> bool:
 def positional_options(today: Today, self: Any, first: Any, /, *rest: Any, **named: Any) -> None:
     """The fields of `Retry`, `Timeout`, `Cancel`, `ApprovalConfig` and `RunOptions` by position."""
     kind, values = today.__qualname__.partition(".")[0], (first, *rest)
+    _find("protocol._options.reject_dict")(first, kind, f"argument of {kind}")
     count = {"Retry": 7, "Timeout": 4, "Cancel": 5, "ApprovalConfig": 5, "RunOptions": 8}[kind]
     given = dict(zip(list(inspect.signature(today).parameters)[1 : count + 1], values, strict=False))
     if len(values) > count:
