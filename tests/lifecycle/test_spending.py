@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import reduce
+from operator import add
 from typing import Any
 
 import pytest
@@ -49,7 +51,7 @@ def test_cents_add_up_exactly() -> None:
     for _ in range(10):
         spend(story, 0.1, 3)
     assert account_of(story.state)[:2] == (1.0, 30)
-    assert sum([0.1] * 10) != 1.0
+    assert reduce(add, [0.1] * 10) != 1.0  # from Python 3.12, `sum` corrects its rounding
 
 
 def test_a_failed_step_and_the_last_step_of_a_run_count() -> None:
