@@ -67,6 +67,7 @@ async def fails(ctx: Context) -> None:
 
 @asynccontextmanager
 async def opened(tmp_path: Path, **settings: Any) -> AsyncIterator[tuple[Client, Services]]:
+    settings.setdefault("linger_ms", 3_600_000)  # on a busy machine, parking would add a commit in mid-test
     async with connect_hooked(tmp_path / "runs.db", durability="off", **settings) as client:
         yield client, services_of(client)
 
