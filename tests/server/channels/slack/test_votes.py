@@ -9,10 +9,18 @@ import pytest
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
 from tests.server.channels.slack.desk import ANN, BO, EVE, TEAM, desk
 from tests.slacking import buttons, submission, text_of
+from tests.zones import local_zone
 
 pytestmark = pytest.mark.slow
 
 
+@pytest.fixture
+def _in_utc():
+    with local_zone("UTC0"):
+        yield
+
+
+@pytest.mark.usefixtures("_in_utc")
 async def test_a_vote_counts_and_the_message_is_rewritten_for_everybody() -> None:
     """The audit log says from which Slack account it came."""
     async with desk() as it:
