@@ -180,6 +180,7 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
         try:
             async with connect(tmp_path / "runs.db", durability="off") as client:
                 meter.engine = client._engine
+                meter.engine._membership.stop_checks()  # a busy machine would count more of them
                 meter.engine.worker.linger_s = 0
                 yield meter
         finally:
