@@ -225,8 +225,9 @@ def _update_active_clock(state: RunState, status: RunStatus, now: int) -> None:
     if state.active_since is None:
         if counting:
             state.active_since = now
-    elif not counting:
-        stop_active_clock(state, now)
+    elif not counting:  # `stop_active_clock`, inlined: every run passes here
+        state.active_us += max(0, now - state.active_since)
+        state.active_since = None
 
 
 def stop_active_clock(state: RunState, at: int) -> None:
