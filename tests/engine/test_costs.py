@@ -24,7 +24,7 @@ _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
 _AT_ONCE = 100
-_CALLS_OF_A_RUN, _CALLS_OF_A_STEP, _CALLS_OF_A_VOTE = 310, 120, 745
+_CALLS_OF_A_RUN, _CALLS_OF_A_STEP, _CALLS_OF_A_VOTE = 310, 120, 744
 """Of Python functions in all threads, those of asyncio and pydantic included."""
 _OBJECTS = 60
 """Measured: 53."""
@@ -172,6 +172,8 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
     # Each poll looks at all workflows of the process, which other tests have defined by the hundred.
     flows = {flow.name: flow for flow in (in_a_row, in_threads, live, asking)}
     monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", flows)
+    # Polls and the worker's checks run in real time, so a busy machine would count more of them.
+    monkeypatch.setattr("osprotocol._store.change_feed.ChangeFeed._poll", lambda _: None)
 
     @asynccontextmanager
     async def connected() -> AsyncIterator[_Meter]:
@@ -180,7 +182,7 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
         try:
             async with connect(tmp_path / "runs.db", durability="off") as client:
                 meter.engine = client._engine
-                meter.engine._membership.stop_checks()  # a busy machine would count more of them
+                meter.engine._membership.stop_checks()
                 meter.engine.worker.linger_s = 0
                 yield meter
         finally:
