@@ -10,7 +10,9 @@ FIRST_FORMAT: Final = 1
 """What the releases up to 0.2.0 read and write."""
 STABLE_REPLAY: Final = 2
 """Draws, digests, verdicts and the cleanup of stopped branches, as 0.3.0 records them."""
-NEWEST_FORMAT: Final = STABLE_REPLAY
+SAFE_RECOVERY: Final = 3
+"""Cleanups that wait for a person or for matching code, and what else 0.3.0 would execute or end wrongly."""
+NEWEST_FORMAT: Final = SAFE_RECOVERY
 
 
 def tried_field(format: int) -> str:
