@@ -34,6 +34,10 @@ POLICIES = st.fixed_dictionaries(
 IN_ORDER = [RunStatus.PENDING, RunStatus.IN_PROGRESS, RunStatus.AWAITING]
 
 
+def is_held(state):
+    return state.pause_settled_at is not None or any(one.holds for one in state.requests)
+
+
 class Lives(RuleBasedStateMachine):
     """One run. A worker in memory sends only what a worker may send; everyone else may send anything."""
 
@@ -150,7 +154,7 @@ class Lives(RuleBasedStateMachine):
         asks = any(request.position is not None for request in self.state.requests)
         runnable = not asks and not self.children_alive()
         self.do(c.Yield(self.state.epoch, seen, release=release, runnable=runnable))
-        if release and self.owed > seen and not self.state.is_held:
+        if release and self.owed > seen and not is_held(self.state):
             assert self.state.ready_at is not None, "what the attempt had not seen is lost"
         self.owed = self.owed if self.owed > seen else 0
 
@@ -357,7 +361,7 @@ class Lives(RuleBasedStateMachine):
         timed = state.due_at is not None
         paused = state.pause_at is not None
         assert state.ready_at is not None or state.owner is not None or waits or timed or paused
-        if state.owner is None and state.wake and not state.is_held and state.retry_at is None:
+        if state.owner is None and state.wake and not is_held(state) and state.retry_at is None:
             assert state.ready_at is not None, "something to do and nobody may"
 
     @invariant()
@@ -371,7 +375,7 @@ class Lives(RuleBasedStateMachine):
             assert not moving
         if state.status is RunStatus.IN_PROGRESS and people and not moving:
             assert state.wake > 0
-            assert not state.is_held
+            assert not is_held(state)
 
     @invariant()
     def due_at_is_the_earliest_of_its_parts(self) -> None:
@@ -388,7 +392,7 @@ class Lives(RuleBasedStateMachine):
             parts.append(state.retry_at)
             if parked and not state.wake:
                 parts.append(state.wake_at)
-        if not parked or not (state.wake or state.is_held):
+        if not parked or not (state.wake or is_held(state)):
             parts.append(timeout_at(state))
         assert state.due_at == min((part for part in parts if part is not None), default=None)
 

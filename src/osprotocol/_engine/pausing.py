@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
+from osprotocol._engine.runs.paused_runs import refill_queues
 from osprotocol._engine.views.pauses import read_pause, stored_pauses, worker_name, workers_of
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._ids import check_name
@@ -33,6 +34,7 @@ async def set_paused(
     finally:
         worker.claimer.reread_pauses()
     if not paused:
+        await refill_queues(worker.writer)
         await worker.writer.drain()
         return PauseInfo(kind=kind, name=name, warnings=() if has_changed else (f"{kind} {name!r} was not paused",))
 

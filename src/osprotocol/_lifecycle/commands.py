@@ -239,14 +239,18 @@ class PassTimeout(NamedTuple):
 
 
 class Pause(NamedTuple):
+    """`following` is a parent's. The store looks up `gate_above`, here and for `Resume`."""
+
     by: str
     reason: str | None = None
     following: bool = False
+    gate_above: str | None = None
 
 
 class Resume(NamedTuple):
     by: str
     following: bool = False
+    gate_above: str | None = None
 
 
 class RetryNow(NamedTuple):

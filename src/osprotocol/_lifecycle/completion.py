@@ -16,6 +16,7 @@ from osprotocol._lifecycle.commands import (
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.policy import backoff_us
 from osprotocol._lifecycle.retries import note_failure
+from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode
 from osprotocol.errors import AlreadyRetriedError
@@ -128,8 +129,13 @@ def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
     )
     transition.wake(number)
     if state.children_moving or state.children_waiting:
-        why = f"the parent run was cancelled: {reason}" if reason else "the parent run was cancelled"
-        transition.follow("children", Cancel(f"run:{state.id}", why, None, following=True))
+        transition.follow("children", cancel_for_children(state))
+
+
+def cancel_for_children(state: RunState) -> Cancel:
+    """Return the cancel that the children of a cancelling run get."""
+    why = f": {state.cancel_reason}" if state.cancel_reason else ""
+    return Cancel(f"run:{state.id}", f"the parent run was cancelled{why}", None, following=True)
 
 
 def judge_cancel(transition: Transition, command: JudgeCancel) -> None:

@@ -8,6 +8,7 @@ from osprotocol import _limits
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle.commands import OpenRequest
 from osprotocol._lifecycle.eligibility import check_quorum, identity
+from osprotocol._lifecycle.pauses import pass_down
 from osprotocol._lifecycle.rules import Rules, text_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
@@ -73,6 +74,8 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     transition.events[-1] = transition.events[-1]._replace(digest=command.ask_digest or None)
     if command.release:
         transition.set(owner=None, executing=False, wake=0, retrying=None)
+    if command.position is None and command.kind != "attention":
+        pass_down(transition)
     transition.reply = request
 
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from osprotocol._lifecycle.commands import ChildSpent, Resume
+from osprotocol._lifecycle.commands import ChildSpent
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
 from osprotocol._lifecycle.state import Event, Followup, RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
@@ -127,7 +127,7 @@ def is_for_budget(request: RequestState) -> bool:
 
 def raise_budget(transition: Transition, request: RequestState, answer: float) -> None:
     """Let the run spend that much more. With 0 its budget is final, and its next step gets an error."""
-    policy, state = transition.policy, transition.state
+    policy = transition.policy
     if not answer:
         policy = policy._replace(is_budget_final=True)
     elif decode(request.payload)["unit"] == "usd":
@@ -135,8 +135,6 @@ def raise_budget(transition: Transition, request: RequestState, answer: float) -
     else:
         policy = policy._replace(added_tokens=policy.added_tokens + int(answer))
     transition.set(policy=text_of(policy))
-    if state.pause_at is None and (state.children_moving or state.children_waiting):
-        transition.follow("children", Resume(f"run:{state.id}", following=True))
 
 
 def below(policy: str, parent: str) -> str:

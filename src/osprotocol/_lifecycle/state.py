@@ -191,13 +191,6 @@ class RunState:
         return len(self.input_digest) == _BARE_DIGEST_CHARACTERS
 
     @property
-    def is_held(self) -> bool:
-        """Nothing of the run may start: it is paused, or a request stands in front of it."""
-        if self.pause_settled_at is not None:
-            return True
-        return self.open_requests > 0 and any(request.holds for request in self.requests)
-
-    @property
     def timer_at(self) -> int | None:
         """As `due_at`, with its expiry and deletion. That column lacks them, because older workers would clear it."""
         if self.ended_at is not None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from osprotocol._lifecycle.holds import STORED_HOLDS, hold_on
 from osprotocol._lifecycle.policy import Policy, parse_policy
 from osprotocol._lifecycle.rules import escalates_at
 from osprotocol._lifecycle.state import Decision, Event, Followup, RequestState, RunState, made_of
@@ -158,7 +159,7 @@ class Transition:
             # If the pause settles in the decision that requested it, `run.paused` records both.
             if not self.events or self.events[-1].type != "run.paused":
                 self.emit("run.pause-settled")
-        held = state.is_held
+        held = hold_on(state) in STORED_HOLDS
         if state.owner is not None and state.wake and not held and not state.executing:
             # The attempt that holds the run in memory continues it without sending a command.
             state.executing = True
@@ -259,11 +260,6 @@ def timeout_at(state: RunState) -> int | None:
     if state.active_since is None:
         return None
     return state.active_since + policy.timeout_ms * _US_PER_MS - state.active_us
-
-
-def is_overdue(state: RunState) -> bool:
-    """Return whether the attempt has timed out, and fails as soon as none of its threads executes."""
-    return state.timed_out and state.cancel != "cancelling" and parse_policy(state.policy).on_timeout == "fail"
 
 
 def timeout_left(state: RunState) -> int | None:

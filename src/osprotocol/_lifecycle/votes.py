@@ -33,6 +33,7 @@ from osprotocol._lifecycle.eligibility import (
 )
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.formats import tried_codes
+from osprotocol._lifecycle.pauses import pass_down
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
@@ -453,6 +454,8 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
         reason = data.get("reason") or f"a gate was {status}"
         completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
         transition.reply = request
+    elif transition.state.pause_at is None:
+        pass_down(transition)
 
 
 def expire(transition: Transition, request: RequestState) -> None:

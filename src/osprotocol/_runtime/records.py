@@ -90,7 +90,7 @@ class Recorded:
     def is_tentative(self) -> bool:
         """Whether nothing depends on it: a step that has only failed, or a request whose answer no code saw."""
         begun = self.begun.type if self.begun is not None else ""
-        return self.completed is None and (self.kind == "request" or begun == "step.retrying")
+        return self.completed is None and (self.kind == "request" or begun in ("step.retrying", "step.postponed"))
 
     @property
     def is_attention(self) -> bool:

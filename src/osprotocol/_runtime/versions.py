@@ -133,6 +133,11 @@ def definitions_elsewhere(
     return [found for peer in peers if (found := peer.definition_for(run, load)) is not None]
 
 
+def declared_queues(living: Iterable[tuple[Any, ...]]) -> dict[str, str]:
+    """Return the queue of each workflow, as the newest worker that knows it declares it."""
+    return {name: one.queue for peer in map(Peer._make, living) for name, one in known_in(peer.accepts).items()}
+
+
 def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
     """Since when a worker's event loop has not turned, if that is too long; else None.
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from itertools import chain
 
+from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._lifecycle.holds import ancestors
+from osprotocol._lifecycle.state import QUEUE, RunState
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.json import decode, decode_or, digest, encode
 from osprotocol.engine import Acting
 from osprotocol.protocol._pauses import PauseKind
 
@@ -32,6 +36,19 @@ class Pauses(dict[tuple[PauseKind, str], tuple[int, str, str | None]]):
             return "workflow", workflow
         return ("queue", queue) if ("queue", queue) in self else None
 
+    def over(
+        self, run: RunState, load: Callable[[int], RunState | None], declared: Callable[[str], str | None]
+    ) -> tuple[RunState, PauseKind, str] | None:
+        """Return the run or its nearest ancestor that a pause holds, with the kind and name of that pause.
+
+        `declared` returns the queue that the code of the workers gives a workflow, if that is known.
+        """
+        for one in chain((run,), ancestors(run, load)) if self else ():
+            queue = one.queue or declared(one.workflow) or decode_or(one.labels, dict, {}).get(QUEUE, DEFAULT_QUEUE)
+            if pause := self.holding(one.workflow, queue):
+                return one, *pause
+        return None
+
     def others(self, kind: PauseKind, names: Iterable[str]) -> list[str]:
         """Return the names that are not paused."""
         return [name for name in names if (kind, name) not in self]
@@ -50,6 +67,7 @@ def store_pause(
         pauses[kind, name] = transaction.now, by, reason
     else:
         del pauses[kind, name]
+    transaction.paused_runs = None
     detail = {kind: name, "reason": reason} if reason else {kind: name}
     transaction.audit(f"{kind}.{'pause' if paused else 'resume'}", who, None, detail, by=by)
     transaction.execute("put_pauses", encode([[*key, *facts] for key, facts in sorted(pauses.items())]))

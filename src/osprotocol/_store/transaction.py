@@ -21,14 +21,17 @@ from osprotocol._lifecycle.commands import (
     Delegate,
     Deliver,
     Entry,
+    Pause,
     Reassign,
     Record,
     RefuseAnswer,
     Respond,
+    Resume,
     ReuseRequest,
     Vote,
 )
 from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.pauses import gate_above
 from osprotocol._lifecycle.state import (
     MUTABLE_COLUMNS,
     RUN_COLUMNS,
@@ -209,7 +212,8 @@ class Transaction(ABC):
         self._staged_audit: list[AuditRecord] = []
         self._replies: dict[str, tuple[str, str | None]] = {}
         self._staged_replies: dict[str, tuple[str, str | None]] = {}
-        self.changed_queues: dict[str, None] = {}
+        self.changed_queues: dict[str, bool] = {}  # False if runs have only joined it
+        self.paused_runs: object = None  # read once for all queues
         self.rated_claims: list[int] = []  # claimed last, when all the commit's queues can be locked in order
         self.stored_starts: dict[tuple[object, ...], list[int]] = {}  # read once for all runs in a queue
         self._keys_by_queue: dict[str, dict[int, None]] = {}
@@ -410,6 +414,8 @@ class Transaction(ABC):
             state = self.state(key, request_id)
             if isinstance(command, _ABOUT_PEOPLE):
                 command = with_eligibility(self.rows, command, state, who, self.now)
+            elif state.parent is not None and isinstance(command, Pause | Resume) and not command.following:
+                command = command._replace(gate_above=gate_above(state, self.state_if_any))
             decision = decide(state, command, self.now, entries)
         else:
             state, decision = None, decide(None, command, self.now)
@@ -499,10 +505,10 @@ class Transaction(ABC):
             if state.line is not None:
                 self._keys_by_queue.setdefault(state.line, {})[key] = None
             if state.line is not None and (state.placed_at is None or state.ended_at is not None):
-                self.changed_queues[state.line] = None  # the run joined or left it
+                self.changed_queues[state.line] = before is not None or self.changed_queues.get(state.line, False)
             if before is not None and before.line is not None and before.line != state.line:
                 self._keys_by_queue.setdefault(before.line, {})[key] = None
-                self.changed_queues[before.line] = None
+                self.changed_queues[before.line] = True
         for event in events:
             altered.events.append(event)
             self._rows.append((key, event))

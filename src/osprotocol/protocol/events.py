@@ -21,7 +21,7 @@ EventType = Literal[
     "run.near-limit", "run.completed", "run.failed", "run.cancelled", "run.retried", "run.forked", "run.offered",
     "run.successor-deleted", "runs.deleted", "run.continued", "request.carried", "request.reused", "run.limit-changed",
     "run.joined", "run.format-raised", "run.draining", "run.delay-skipped",
-    "step.started", "step.retrying", "step.completed", "step.failed", "step.spent", "steps.running",
+    "step.started", "step.postponed", "step.retrying", "step.completed", "step.failed", "step.spent", "steps.running",
     "attempt.late-result", "sleep.started", "sleep.completed", "value.recorded",
     "child.started", "child.moving", "child.waiting", "child.spent", "child.ended", "child.completed",
     "request.opened", "request.changed", "request.voted", "request.delegated", "request.escalated", "request.closed",

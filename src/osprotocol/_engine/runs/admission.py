@@ -16,7 +16,9 @@ from heapq import merge
 from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_MS
+from osprotocol._engine.runs.paused_runs import PAUSES, paused_runs
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._store.queries import scalar
@@ -110,6 +112,8 @@ def lock_all(transaction: Transaction, queues: Iterable[str]) -> list[str]:
 
 def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) -> None:
     """Read in one batch what `fill` will query for each of these locked queues."""
+    limits = {SETTING + one.state.workflow for queue in queues for one in transaction.altered_in_queues(queue)}
+    transaction.prefetch("find_setting", ((name,) for name in (PAUSES, *limits)))
     transaction.prefetch("count_places", ((queue,) for queue in queues))
     heads = (_head_of(transaction, one) for queue in queues for one in (queue, queue + SIDE))
     if transaction.prefetch("next_in_line", heads):
@@ -176,16 +180,32 @@ def _head_of(transaction: Transaction, queue: str) -> tuple[str, int]:
     return queue, _AT_ONCE + 1 + len(transaction.altered_in_queues(queue))
 
 
+def may_take_slot(transaction: Transaction, state: RunState) -> bool:
+    """Return whether nothing holds a queued run. One that could not begin would only keep the slot from others."""
+    return hold_on(state, transaction.now, is_queue_paused=paused_runs(transaction).skips(transaction, state)) is None
+
+
 def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
-    """Return the runs that wait in a queue, in admission order."""
+    """Return the runs that wait in a queue and may take a slot, in admission order."""
     altered = {one.state.key: one.state for one in transaction.altered_in_queues(queue)}
-    stored = [key for key in transaction.keys("next_in_line", *_head_of(transaction, queue)) if key not in altered]
-    joined = (
-        one
-        for one in altered.values()
-        if one.line == queue and one.placed_at is one.wake_at is one.pause_at is one.ended_at is None
-    )
-    return merge(_states(transaction, stored), sorted(joined, key=queue_order), key=queue_order)
+    joined = (one for one in altered.values() if one.line == queue and is_queued(one))
+    ready = filter(partial(may_take_slot, transaction), sorted(joined, key=queue_order))
+    return merge(_stored(transaction, _head_of(transaction, queue), set(altered)), ready, key=queue_order)
+
+
+def _stored(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> Iterator[RunState]:
+    """Yield the stored runs at the head of a queue that may take a slot. The database skips a backlog that is held."""
+    keys, skipped = transaction.keys("next_in_line", *head), None
+    while True:
+        for state in _states(transaction, [key for key in keys if key not in seen]):
+            seen.add(state.key)
+            if may_take_slot(transaction, state):
+                yield state
+            elif skipped != (lanes := sorted(paused_runs(transaction).lanes)):
+                keys, skipped = transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now), lanes
+                break
+        else:
+            return
 
 
 def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:

@@ -19,6 +19,7 @@ def admit_queued_runs(transaction: Transaction) -> None:
     if not transaction.changed_queues:
         return
     queues = admission.lock_all(transaction, transaction.changed_queues)
+    moved = {admission.main_queue(queue) for queue, has_moved in transaction.changed_queues.items() if has_moved}
     transaction.changed_queues.clear()
     woken = [one.state for one in transaction.altered if one.before is not None and _has_arrived(one.before, one.state)]
     for state in sorted(woken, key=_age):
@@ -29,7 +30,10 @@ def admit_queued_runs(transaction: Transaction) -> None:
         admission.prefetch(transaction, queues, quotas)
     for queue in queues:
         with transaction.isolated("cannot admit the runs that wait for a limit"):
-            admission.fill(transaction, queue, quotas)
+            joined = transaction.altered_in_queues(queue, queue + admission.SIDE)
+            # A start that is held changes nothing for the others, and must not pay for a search past their backlog.
+            if queue in moved or any(admission.may_take_slot(transaction, one.state) for one in joined):
+                admission.fill(transaction, queue, quotas)
 
 
 def _has_arrived(before: RunState, state: RunState) -> bool:

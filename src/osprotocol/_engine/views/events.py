@@ -7,6 +7,7 @@ from typing import Any, cast
 
 from osprotocol._clock import to_datetime, to_iso
 from osprotocol._lifecycle.chapters import CONTINUED
+from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
@@ -30,7 +31,7 @@ def waiting_below(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     for row in reader.rows_for_display("waiting_children", (state.key,)):
         child = run_of_row(row)
         child = child.but(requests=tuple(requests.get(child.key, ())))
-        follows = child.pause_by == f"run:{state.id}"
+        follows = child.pause_by == f"run:{state.id}" and pause_for_children(state) is not None
         found += [
             wait.model_copy(update={"run_id": child.id})
             for wait in waiting_on(child)

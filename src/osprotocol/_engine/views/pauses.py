@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from osprotocol._clock import to_datetime
-from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.state import QUEUE, RunState
-from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.versions import Peer, declared_queues, definitions_in, known_in, queues_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import scalar
-from osprotocol._values.json import decode_or
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
 
 
@@ -61,11 +59,8 @@ def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
     return list(filter(is_concerned, peers))
 
 
-def pause_of(reader: Reader, run: RunState) -> tuple[PauseKind, str] | None:
-    """Return the kind and name of a pause that holds a run. The newest worker knows the queue of its workflow."""
+def pause_of(reader: Reader, run: RunState) -> tuple[RunState, PauseKind, str] | None:
+    """Return what `Pauses.over` does, for the stored pauses and the code of the workers."""
     if not (pauses := stored_pauses(reader)):
         return None
-    peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
-    declared = (one.queue for peer in peers if (one := known_in(peer.accepts).get(run.workflow)))
-    queue = run.queue or next(declared, None) or decode_or(run.labels, dict, {}).get(QUEUE, DEFAULT_QUEUE)
-    return pauses.holding(run.workflow, queue)
+    return pauses.over(run, reader.load, declared_queues(reader.rows_for_display("living_workers")).get)

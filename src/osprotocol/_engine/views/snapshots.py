@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import shown_event, waiting_below
-from osprotocol._engine.views.pauses import pause_of
+from osprotocol._engine.views.holds import describe_held_slots, describe_queue_pause
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
@@ -17,7 +17,7 @@ from osprotocol._runtime.versions import Peer, jammed_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._text.status import describe_pause
+from osprotocol._store.transaction import run_of_row
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
 from osprotocol.errors import CorruptDatabaseError
@@ -123,9 +123,10 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
 
 def prefetch_snapshots(reader: Reader, states: Sequence[RunState]) -> None:
     """Read in a few round trips what `snapshot_in` needs for most runs."""
-    reader.prefetch("open_requests", ((one.key, None) for one in states if one.open_requests))
     reader.prefetch("count_before", map(_place_of, filter(admission.is_queued, states)))
-    reader.prefetch("places", ((one.line, 1) for one in states if admission.is_queued(one)))
+    holders = reader.prefetch("places", ((one.line, 1) for one in states if admission.is_queued(one)))
+    held = [run_of_row(row) for row in reader.prefetch("load_run", ((key,) for key, _ in holders))]
+    reader.prefetch("open_requests", ((one.key, None) for one in (*states, *held) if one.open_requests))
     reader.prefetch("holder_without_children", ((one.line,) for one in states if admission.is_queued(one)))
     for query in ("requests_of_waiting_children", "waiting_children"):
         reader.prefetch(query, ((one.key,) for one in states if one.children_waiting))
@@ -161,7 +162,7 @@ def _worker_name(reader: Reader, key: int | None) -> str | None:
 
 
 def _stuck(reader: Reader, state: RunState) -> str | None:
-    """Return why a run cannot continue by itself: a thread hangs, it is in a deadlock, or no worker can execute it."""
+    """Return why a run cannot continue by itself: a hung thread, a pause, a deadlock, or no worker for it."""
     if state.abandoned_step is not None and state.owner is not None:
         return (
             f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
@@ -171,11 +172,15 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
             if jam := jammed_in(peer.accepts).get(state.id):
                 return jam
+    if admission.is_queued(state) and (
+        why := describe_queue_pause(reader, state) or describe_held_slots(reader, state)
+    ):
+        return why
     if state.ready_at is None:
         cycle = deadlocks.blocking_cycle(reader, state)
         return deadlocks.describe_cycle(cycle) if cycle else None
-    if pause := pause_of(reader, state):
-        return describe_pause(*pause)
+    if pause := describe_queue_pause(reader, state):
+        return pause
     if has_worker(reader, state):
         return None
     if state.format > FIRST_FORMAT and has_worker(reader, state.but(format=FIRST_FORMAT)):

@@ -11,7 +11,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.running_steps import RunningStep
-from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, SETTING_ASIDE, set_aside_by
+from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import event_in_journal_row
@@ -47,6 +47,10 @@ class StepRecords:
         elif event.type in STEPS_OVER:
             is_final = event.status is not None and event.status.is_final
             self._interrupt([*self.records] if is_final else self._executing)
+        elif event.type == POSTPONED:
+            self._executing.discard(key := event.position or "")
+            if key in self.records and self.records[key].attempts == 1:
+                del self.records[key]
         elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
             self._record(event)
 

@@ -15,13 +15,14 @@ from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.decide import poison_request
+from osprotocol._lifecycle.decide import decide, poison_request
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
+from osprotocol._lifecycle.holds import Hold, hold_on
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
-from osprotocol._runtime.versions import Peer, definitions_elsewhere, is_selected
+from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected
 from osprotocol._store.interface import CommitBatch, Store
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
@@ -196,8 +197,6 @@ class Claimer:
             return None
         if host.queues is not None and (start.queue or known.queue) not in host.queues:
             return None
-        if start.expires_at and start.is_expired(transaction.now):
-            return None
         if self.selected is not None and start.workflow not in self.selected:
             return None
         has_slot = self._free_slots_in(transaction) > 0
@@ -205,8 +204,20 @@ class Claimer:
             has_slot = self._fits(transaction, known.name, start.expires_at)
         if not has_slot or not self._is_registered(transaction):
             return None
-        is_paused = self.pauses and self.pauses.holding(known.name, start.queue or known.queue)
-        return None if is_paused else c.Claim(host.key, known.code)
+        if (self.pauses or start.expires_at) and self._hold_on(transaction, decide(None, start, transaction.now).state):
+            return None
+        return c.Claim(host.key, known.code)
+
+    def is_paused(self, run: RunState, load: Load) -> bool:
+        """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""
+        return self.pauses.over(run, load, lambda name: getattr(known_workflows().get(name), "queue", None)) is not None
+
+    def _hold_on(self, transaction: Transaction, run: RunState) -> Hold | None:
+        """Return why a run that is ready may not be claimed. Timeouts and `before_cancel` need a worker."""
+        is_paused = self.is_paused(run, transaction.state_if_any)
+        hold = hold_on(run, transaction.now if run.started_at is None else None, is_queue_paused=is_paused)
+        needs_worker = hold == "timeout" or run.cancel == "asked"
+        return hold if not needs_worker else "queue" if is_paused else None
 
     def claim_newly_ready(self, transaction: Transaction) -> None:
         """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
@@ -229,10 +240,8 @@ class Claimer:
                 continue
             if host.queues is not None and (run.queue or known[run.workflow].queue) not in host.queues:
                 continue
-            if self.pauses and self.pauses.holding(run.workflow, run.queue or known[run.workflow].queue):
-                continue
-            if run.expires_at and run.is_expired(transaction.now):
-                continue  # its timer cancels it: this transaction could no longer pass on its slot under a limit
+            if (self.pauses or run.expires_at) and self._hold_on(transaction, run):
+                continue  # a timer cancels it if it has expired: this transaction could no longer pass on its slot
             if self.selected is not None and not is_selected(run, self.selected, transaction.state_if_any):
                 continue
             cost = self._cost_of(run)
@@ -280,7 +289,7 @@ class Claimer:
         """Return whether a run has a thread or process, beside those that the transaction has booked."""
         if self._room[0] is not transaction:
             self._room = transaction, {}
-        if expires_at and self.capacity.expect_slow_tasks():  # a claimed run no longer expires, so claim none ahead
+        if expires_at and self.capacity.expect_slow_tasks():  # it could expire here while another worker has room
             self._room = transaction, {}
             for state, _ in transaction.claimed:
                 self.capacity.fits(state.workflow, self._room[1], books=True)
@@ -394,9 +403,12 @@ class Claimer:
         assert self._host.key is not None
         try:
             state = transaction.state(key)
-            if state.expires_at and state.is_expired(transaction.now):
-                transaction.apply(key, c.TimerDue())
-                transaction.keep()
+            if (self.pauses or state.expires_at or state.open_requests) and (hold := self._hold_on(transaction, state)):
+                if hold == "queue":  # that of an ancestor, which no search can tell
+                    self._host.left[key] = state.event
+                else:  # an older release takes every cleanup for ready, which any event of ours corrects
+                    transaction.apply(key, c.TimerDue() if hold == "expiry" else c.Note("run.status"))
+                    transaction.keep()
                 return
             if state.deaths >= _limits.DEATHS_BEFORE_POISON and state.cancel == "none":
                 # A release up to 0.2.0 recovered it, and cannot read the count of a run in a later format.

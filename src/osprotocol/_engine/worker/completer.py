@@ -13,8 +13,9 @@ from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.transition import is_overdue, timeout_at
+from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import stop_if_unclaimed
 from osprotocol._runtime.core.attempt import Attempt

@@ -140,7 +140,7 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
     if not _is_deployed(transaction, workflow):
         return None
     queues = [queue for (queue,) in transaction.rows("lines_of_workflow", after, workflow.name, _AT_ONCE)]
-    transaction.changed_queues.update(dict.fromkeys(queues))
+    transaction.changed_queues.update(dict.fromkeys(queues, True))
     if len(queues) == _AT_ONCE:
         return str(queues[-1])
     transaction.execute("put_setting", SETTING + workflow.name, _setting(declared(workflow), is_applied=True))

@@ -12,6 +12,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import Clock
+from osprotocol._engine.runs.paused_runs import refill_queues
 from osprotocol._engine.runs.start import StartCommands, accept, inheriting, start_child
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
 from osprotocol._engine.worker.catch_up import catch_up
@@ -24,9 +25,9 @@ from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._error_log import describe
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._lifecycle.transition import is_overdue
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.foreign_awaits import await_location
@@ -63,8 +64,8 @@ class Worker:
         key: its row in the table of workers; None until it has registered.
         accepts: whether it claims runs.
         stores_schedules: whether it stores the schedules that workflows declare.
-        left: runs that the code here does not fit and other workers' code may, each with its last event at that time.
-            They are not claimed here until they have a newer event.
+        left: runs that fit only other workers' code, or whose ancestor's queue is paused, each with its last event.
+            They are not claimed here until they have a newer event, or the workers or pauses change.
     """
 
     def __init__(
@@ -181,7 +182,8 @@ class Worker:
             attempt = self.make_attempt(self, workflow, state, read_journal(events) if is_read else Replay())
         else:
             attempt.reclaim(state)
-        attempt.stopping = not self.accepts
+        if not self.accepts:
+            attempt.update_hold(stop=True)
         if self.claimer.pauses or attempt.is_paused:
             self._check_pause(attempt)
         self.attempts[state.key] = attempt
@@ -412,18 +414,27 @@ class Worker:
             was_paused = attempt.is_paused
             if self._check_pause(attempt) != was_paused:
                 attempt.pump()
+        self.left.clear()
         self.claimer.on_joined()
+        self.tasks.spawn(self._refill_queues())
+
+    async def _refill_queues(self) -> None:
+        while self.accepts:
+            with contextlib.suppress(StoreError):  # the writer has logged it
+                return await refill_queues(self.writer)
+            await asyncio.sleep(_RETRY_S)
 
     def _check_pause(self, attempt: Attempt) -> bool:
-        queue = attempt.state.queue or attempt.workflow.queue
-        attempt.is_paused = self.claimer.pauses.holding(attempt.state.workflow, queue) is not None
+        with contextlib.suppress(Unwind):  # the store has failed, so the run is no longer ours
+            attempt.is_paused = self.claimer.is_paused(attempt.state, partial(attempt.read, self.store.here.load))
+            attempt.update_hold()
         return attempt.is_paused
 
     def park_runs(self) -> None:
         """Start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
         for attempt in list(self.attempts.values()):
-            attempt.stopping = True
+            attempt.update_hold(stop=True)
             if attempt.is_idle:
                 attempt.park_now()
 

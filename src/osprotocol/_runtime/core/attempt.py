@@ -16,15 +16,16 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._clock import loop_s
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import hold_on, is_overdue
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._lifecycle.transition import is_overdue, timeout_at
+from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import check_suspended, open_records
 from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.attention import stop_for, stop_for_damage, untried_codes
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
-from osprotocol._runtime.core.branches import Branch, is_run_held
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.cleanup import warn_of_timers
 from osprotocol._runtime.core.driver import Drive, Wait
 from osprotocol._runtime.core.groups import cancel_foreign_await
@@ -80,7 +81,7 @@ class Attempt:
         moved: the branches that were suspended since it was last parked, each with its coroutine.
         last: the newest event that it has received.
         has_new_outcome: it has recorded an outcome itself.
-        is_paused: its queue or workflow is paused. Nothing starts, but a run may end with its running steps.
+        hold: why nothing starts and nothing is delivered. In a paused queue, a run may still end with its steps.
         is_parked: its run is released, and it stays in memory as a suspended warm copy.
         unread: while its worker loads the journal, the events that came after the claim.
     """
@@ -118,7 +119,7 @@ class Attempt:
         self.judging = False
         self.timing_out = False
         self.stopping = False
-        self._is_run_held = is_run_held(state)
+        self.hold = hold_on(state)
         self._timer_shifts = state.paused_us, replay.skipped
         self.seen = state.event
         self.executing = True
@@ -312,7 +313,7 @@ class Attempt:
             self.runnable += 1
             wait.set_exception(error)
 
-    async def pass_boundary(self, branch: Branch, *, durable: bool) -> None:
+    async def pass_boundary(self, branch: Branch, *, durable: bool, waits_if_held: bool = True) -> None:
         """Wait until something new may start: replay is over, and nothing holds the run or may stop the branch.
 
         With `durable`, also wait until all that the code has seen is committed and the run is still this worker's.
@@ -328,6 +329,8 @@ class Attempt:
             if branch.group is not None and branch.is_stopped:
                 raise BranchStopped
             if self._is_gated(branch):
+                if not waits_if_held:
+                    return
                 wait = Wait(loop=self.loop)
                 if self._gated_waits is None:
                     self._gated_waits = []
@@ -355,9 +358,7 @@ class Attempt:
     def _is_gated(self, branch: Branch) -> bool:
         # Each step checks this three times, so the usual case makes no further call.
         return (
-            self.stopping
-            or self._is_run_held
-            or (self.is_paused and not branch.is_starting)
+            self.hold is not None
             or self.spreading_cancels > 0
             or (self.state.cancel != "none" and self._must_cancel())
             or (branch.group is not None and branch.may_be_stopped)
@@ -415,10 +416,10 @@ class Attempt:
         replay.cursor += 1
         return True
 
-    @property
-    def is_held(self) -> bool:
-        """Whether a pause, a gate or the worker's shutdown holds the run: nothing starts and nothing is delivered."""
-        return self.stopping or self._is_run_held or self.is_paused
+    def update_hold(self, *, stop: bool = False) -> None:
+        """Apply a change of `is_paused`; with `stop`, park the run as soon as its running steps have ended."""
+        self.stopping |= stop
+        self.hold = hold_on(self.state, is_queue_paused=self.is_paused, is_stopping=self.stopping)
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
         """Count a branch as suspended while it executes a step, so that the other branches can continue."""
@@ -440,7 +441,7 @@ class Attempt:
     def _is_alone(self) -> bool:
         """Whether the branch that runs now may see an outcome at once."""
         is_cancelled = self.spreading_cancels or (self.state.cancel != "none" and self._must_cancel())
-        is_held = self.stopping or self._is_run_held or (self.is_paused and self._gated_waits)
+        is_held = self.hold and (self.hold != "queue" or self._gated_waits)
         return self.runnable == 1 and not (self._deliveries or is_held or is_cancelled)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
@@ -475,14 +476,14 @@ class Attempt:
             return  # it only waits for a step or a commit
         elif self.misuse is not None:
             self._on_idle()
-        elif self._deliveries and not self.is_held:
+        elif self._deliveries and not self.hold:
             wait, value = self._deliveries.popleft()
             if wait.done():
                 self.pump()
                 return
             self.activate()
             self.resolve(wait, value)
-        elif self._gated_waits and not (self.is_held or self._must_cancel()):
+        elif self._gated_waits and not (self.hold or self._must_cancel()):
             waits, self._gated_waits = self._gated_waits, None
             self.replay.new_calls.clear()
             if len(waits) > FEW and self.replay.recorded:
@@ -541,12 +542,12 @@ class Attempt:
         """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
         if self.busy or self._foreign or self._must_cancel() or self.judging or is_overdue(self.state):
             return
-        if self.misuse is not None and not self.is_held:
+        if self.misuse is not None and not self.hold:
             self.worker.fail_attempt(self, self.misuse)
             return
         state = self.state
         due = min((at for at in (self._wake_at, timeout_at(state)) if at is not None), default=None)
-        if not self.is_held and (self._has_more or (due is not None and due <= self.worker.clock.now())):
+        if not self.hold and (self._has_more or (due is not None and due <= self.worker.clock.now())):
             return  # the outcome or the timeout is handled as soon as the loop gets to it
         waits_for_people = (
             self.awaited_requests or state.open_requests or state.pause_at is not None or state.children_waiting
@@ -578,7 +579,7 @@ class Attempt:
     @property
     def is_idle(self) -> bool:
         """Whether the attempt could be unwound now without losing work."""
-        return self.runnable == 0 and self.busy == 0 and not (self._deliveries and not self.is_held)
+        return self.runnable == 0 and self.busy == 0 and not (self._deliveries and not self.hold)
 
     def _stop_lingering(self) -> None:
         if self._linger is not None:
@@ -636,6 +637,7 @@ class Attempt:
             return
         if self.busy:
             self.worker.processes.kill_steps_of(self)  # first: the command lets another worker repeat them
+        self.out.withdraw_starts(self.branches.values())
         if command is not None:
             if self._map_progress is not None:
                 self._map_progress.flush()
@@ -723,7 +725,7 @@ class Attempt:
         if state.executing and not self.executing:
             self.executing = True
             self._stop_lingering()
-        self._is_run_held = is_run_held(state)
+        self.hold = hold_on(state, is_queue_paused=self.is_paused, is_stopping=self.stopping)
         for event in events:
             self.last, value = event, event.value or ""
             replay.counts[event.type] += 1

@@ -7,8 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.transition import is_overdue
+from osprotocol._lifecycle.commands import Entry
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.signals import ChapterEnded
 
@@ -36,7 +35,7 @@ class Branch:
         operation: the name of the last operation that this code has called.
         handles_cancel: it was stopped, and that operation is inside a block that cleans up.
         is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
-        is_starting: the start of its step is being committed. If that step were held now, it would look interrupted.
+        starting: the start record of its at-most-once step, from when that is queued until the step begins.
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
@@ -53,13 +52,13 @@ class Branch:
         "is_foreign",
         "is_joining",
         "is_shielded",
-        "is_starting",
         "is_withdrawn",
         "last_wait",
         "marks",
         "operation",
         "parent",
         "prefix",
+        "starting",
         "step",
         "task",
         "wait",
@@ -72,7 +71,8 @@ class Branch:
         self.count = 0
         self.code: Any = None
         self.operation = self.cancelled_at = ""
-        self.handles_cancel = self.is_shielded = self.is_starting = False
+        self.handles_cancel = self.is_shielded = False
+        self.starting: Entry | None = None
         self.hosted: Hosted | None = None
         self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
         self.step: StepRef | None = None
@@ -211,9 +211,3 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
                 return list(dict.fromkeys((*found, *beside)))
         current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
     return beside
-
-
-def is_run_held(state: RunState) -> bool:
-    """Return whether a pause, a gate or its timeout holds the run. A cancel overrides them."""
-    held = state.pause_at is not None or (state.open_requests > 0 and any(one.holds for one in state.requests))
-    return (held or (state.timed_out and is_overdue(state))) and state.cancel != "cancelling"

@@ -87,7 +87,8 @@ class StepProcesses:
         ends = []
         for attempt in attempts:
             for session in self._sessions_of(attempt):
-                attempt.stopping = session.is_withheld = True
+                session.is_withheld = True
+                attempt.update_hold(stop=True)
                 session.stop()
                 ends.append(asyncio.wrap_future(session.process.ended))
         if ends:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import weakref
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -13,7 +13,7 @@ from osprotocol._lifecycle.decide import told_late
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.attention import check_length
 from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.replay import COMPLETIONS, LATE
+from osprotocol._runtime.replay import COMPLETIONS, LATE, POSTPONED
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import LAST
@@ -22,6 +22,7 @@ from osprotocol.errors import FencedError, StoreError
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
     from osprotocol._store.transaction import Transaction
 
 
@@ -188,6 +189,13 @@ class WriteBuffer:
         self._put(recorded, critical=critical, is_seen=is_seen)
         self._recorded, self._round, self._critical = recorded, self._writer.round, critical
         return self._sent
+
+    def withdraw_starts(self, branches: Iterable[Branch]) -> None:
+        """Record that the steps which these branches were about to begin have not begun, so nobody is asked."""
+        for branch in branches:
+            started, branch.starting = branch.starting, None
+            if started is not None and not self.attempt().fenced:
+                self.send(c.Record(self.epoch, (started._replace(type=POSTPONED),)))
 
     def send(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send a command, after everything that was sent before."""

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.completion import cancel_for_children
+from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments, arguments_digest
@@ -330,16 +332,18 @@ def _start(child: _ChildCall, previous_id: str | None) -> None:
     if parent.trace_context is not None:
         start = start._replace(trace_context=cause_here(parent))
     entry = child.entry("child.started", encode({"runId": start.id}))
-    child.id = start.id
+    child.id, is_cleanup = start.id, attempt.cancel_delivered
 
     def begin(transaction: Transaction) -> Any:
         transaction.apply(attempt.key, c.Record(attempt.epoch, (entry,)))
         state = attempt.worker.start_child(transaction, start, parent, child.position, previous_id)
         child.key = state.key
         parent_state = transaction.state(attempt.key)
-        if parent_state.pause_at is not None:
-            # The pause came first, and reached only the child runs that existed then.
-            transaction.apply(state.key, c.Pause(f"run:{parent_state.id}", parent_state.pause_reason, following=True))
+        # A cancel, pause or gate that came first has reached only the child runs that existed then.
+        if parent_state.cancel == "cancelling" and not is_cleanup:
+            transaction.apply(state.key, cancel_for_children(parent_state))
+        elif (pause := pause_for_children(parent_state)) is not None:
+            transaction.apply(state.key, pause)
 
     def on_started(operation: Operation) -> None:
         attempt.busy -= 1

@@ -30,7 +30,6 @@ from osprotocol._runtime.core.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.doubts import find_doubt, take_accepted, warn_of_new_id
 from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables
 from osprotocol._runtime.operations.interruption import is_worker_stopping, release_run
@@ -54,10 +53,11 @@ from osprotocol._runtime.operations.single_use import (
 )
 from osprotocol._runtime.operations.step_call import StepCall, copied
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
+from osprotocol._runtime.operations.step_start import start_entry, wait_to_begin
 from osprotocol._runtime.operations.transactional import has_receipt_key, with_receipt
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
-from osprotocol._runtime.replay import KEY
+from osprotocol._runtime.replay import KEY, POSTPONED
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._tasks import within
@@ -183,7 +183,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     """
     attempt, branch, position = call.attempt, call.branch, call.position
     begun = None if recorded is None else recorded.begun
-    if begun is None and uncertain is None:
+    if (begun is None or begun.type == POSTPONED) and uncertain is None:
         return None
     if begun is not None and begun.type == "step.retrying":
         data = decode(begun.value)
@@ -196,7 +196,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     if is_transactional and uncertain is None and begun is not None and begun.type == "step.started":
         return None  # its receipt tells whether it had its effect
     if uncertain is not None:
-        attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
+        attempt.out.record(start_entry(call))
         prompt, payload = uncertain_call_request(uncertain, position, call.name)
     else:
         prompt = (
@@ -223,7 +223,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
     if call.definition.options.transaction is not None:
         call.definition = with_receipt(call)
         await call.attempt.pass_boundary(call.branch, durable=False)
-        await _record_start(call, None)
+        call.attempt.out.record(start_entry(call))
     if step_hooks and not call.definition.options.process:
         call.definition = with_hooks(call.definition, tuple(step_hooks.values()))
     attempt, branch, definition = call.attempt, call.branch, call.definition
@@ -231,21 +231,12 @@ async def _execute(call: StepCall, failures: int) -> Any:
     if definition.options.process:
         slots, call.bookmarks = attempt.worker.processes.slots, None  # each try reads its own copy of an iterator
     while True:
-        if not attempt.may_begin(branch):
-            await attempt.pass_boundary(branch, durable=True)
-        if is_limited(attempt.state.policy):
-            budget_error = await pass_budget(attempt, branch, call.name)
+        is_plain = not (definition.options.at_most_once or attempt.state.expires_at or is_limited(attempt.state.policy))
+        is_ready = is_plain and attempt.may_begin(branch)
+        if not is_ready or (slots is not None and (attempt.worker.threads.is_exhausted or not slots.take())):
+            budget_error = await wait_to_begin(call, slots)
             if budget_error is not None:
                 await _fail(call, record_of_failure(call, budget_error, failures), attempt.worker.clock.now())
-        if slots is not None:
-            if not slots.take() and not await slots.wait(attempt, branch):
-                continue
-            if attempt.worker.threads.is_exhausted:
-                slots.release()
-                attempt.stopping = True  # the run is parked, for another worker or for later
-                continue
-        if definition.options.at_most_once:
-            await _record_start(call, slots)
         started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
         try:
             try:
@@ -266,7 +257,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
             if is_worker_stopping(attempt) and not isinstance(error, StepTimedOutError):
                 if attempt.busy:  # the run is parked when its other steps have ended
-                    attempt.stopping = True
+                    attempt.update_hold(stop=True)
                     continue
                 release_run(attempt)
                 raise Unwind from None
@@ -283,20 +274,6 @@ async def _execute(call: StepCall, failures: int) -> Any:
             await attempt.conclude(branch, outcome)
             return result
         await _fail(call, info, started_at, copy)  # outside the handler, so it has no `__context__`, as on replay
-
-
-async def _record_start(call: StepCall, slots: Slots | None) -> None:
-    """Commit the start of the step before it executes."""
-    call.branch.is_starting = True
-    try:
-        call.attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
-        await call.attempt.pass_boundary(call.branch, durable=True)
-    except BaseException:
-        if slots is not None:
-            slots.release()
-        raise
-    finally:
-        call.branch.is_starting = False
 
 
 async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: BaseException | None = None) -> NoReturn:

@@ -66,6 +66,18 @@ WITH RECURSIVE heads (key) AS (
 SELECT (SELECT json_group_array(json_array(ready_at, key)) FROM chosen),
        (SELECT count(*) > ?5 FROM oldest), EXISTS (SELECT 1 FROM queues WHERE deaths > ?3);
 
+-- As `next_in_line`, without runs that have a request or have expired, or that are in or below one of some lanes.
+-- name: next_unheld_in_line
+SELECT key FROM runs c INDEXED BY runs_next WHERE line = ?1 AND placed_at IS NULL AND ended_at IS NULL
+AND wake_at IS NULL AND pause_at IS NULL AND NOT {lane} IN (SELECT value FROM json_each(?3))
+AND open_requests = 0 AND (expires_at IS NULL OR expires_at > ?4) AND (parent IS NULL OR NOT EXISTS (
+  WITH RECURSIVE above (parent, lane) AS (
+    SELECT p.parent, {lane} FROM runs p WHERE p.key = c.parent
+    UNION ALL SELECT p.parent, {lane} FROM above a JOIN runs p ON p.key = a.parent
+  )
+  SELECT 1 FROM above WHERE lane IN (SELECT value FROM json_each(?3))
+)) ORDER BY created_at - head_start, key LIMIT ?2;
+
 -- name: and_is_selected
 AND EXISTS (
   WITH RECURSIVE above (parent, workflow) AS (

@@ -95,6 +95,9 @@ AND limit_source <> 'start';
 SELECT DISTINCT line FROM runs WHERE line > ? AND /* indexed */ (placed_at IS NULL) AND ended_at IS NULL AND workflow || '' = ?
 ORDER BY line LIMIT ?;
 
+-- name: lines_with_queued_runs
+SELECT DISTINCT line FROM runs WHERE line > ? AND /* indexed */ (placed_at IS NULL) AND ended_at IS NULL ORDER BY line LIMIT ?;
+
 -- name: limits_of_unfinished
 SELECT key, workflow, limit_source FROM runs WHERE ended_at IS NULL AND key > ?
 AND CASE WHEN attempt > 0 THEN 1 ELSE 0 END = ? ORDER BY key LIMIT ?;

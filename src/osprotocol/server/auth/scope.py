@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 
 from pydantic import BaseModel
 
-from osprotocol._engine.runs import deadlocks
+from osprotocol._engine.views.holds import runs_named_in
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol.engine import Engine, EventHead
 from osprotocol.errors import RunNotFoundError
@@ -55,8 +55,8 @@ class Scope:
         """Return a run without its references to runs of hidden workflows."""
         if not self._is_limited:
             return run
-        in_deadlock = deadlocks.runs_named_in(run.stuck or "")
-        referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_deadlock}
+        in_stuck, without_names = runs_named_in(run.stuck or "")
+        referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_stuck}
         hidden = {run_id for run_id in referenced if run_id is not None and await self._is_hidden(run_id)}
         error, retrying = self.without_child_errors((run.error, run.retrying))
         if not hidden and error is run.error and retrying is run.retrying:
@@ -64,7 +64,7 @@ class Scope:
         changes = {
             "parent_id": None if run.parent_id in hidden else run.parent_id,
             "waiting_on": _visible_waits(run.waiting_on, hidden),
-            "stuck": run.stuck if hidden.isdisjoint(in_deadlock) else deadlocks.WITHOUT_NAMES,
+            "stuck": run.stuck if hidden.isdisjoint(in_stuck) else without_names,
             "error": error,
             "retrying": retrying,
         }

@@ -1,0 +1,73 @@
+"""Runs of paused queues and workflows take no slot under a limit. They keep their order, and a resume admits them."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.versions import declared_queues
+from osprotocol._store.pauses import Pauses
+from osprotocol._store.queries import scalar
+from osprotocol._store.transaction import Transaction
+from osprotocol._store.writer import Writer
+
+PAUSES = "pauses"
+"""The name of their setting, and of their lock."""
+_SKIPPED = "skipped under pauses"
+"""A setting that exists while runs may wait beside a free slot: the version of the pauses that last skipped one."""
+_AT_ONCE = 250
+
+
+class PausedRuns:
+    """Says which queued runs are paused, for one transaction.
+
+    Attributes:
+        lanes: those of the paused runs that it has met, so that a query can skip their other runs and descendants.
+    """
+
+    def __init__(self, transaction: Transaction) -> None:
+        self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES)))
+        self.lanes: set[str] = set()
+        self._queues = declared_queues(transaction.rows("living_workers")) if self.pauses else {}
+
+    def skips(self, transaction: Transaction, run: RunState) -> bool:
+        """Return whether a run is paused. If it is, the resume is certain to find it."""
+        found = self.pauses.over(run, transaction.state_if_any, self._queues.get)
+        if found and not self.lanes:
+            transaction.lock(PAUSES)
+            self.pauses = Pauses(scalar(transaction.rows("find_setting", PAUSES)))
+            if found := self.pauses.over(run, transaction.state_if_any, self._queues.get):
+                transaction.execute("put_setting", _SKIPPED, self.pauses.version)
+        if found:
+            self.lanes.add(" ".join(filter(None, (found[0].workflow, found[0].queue))))
+        return found is not None
+
+
+def paused_runs(transaction: Transaction) -> PausedRuns:
+    """Return the `PausedRuns` of a transaction."""
+    if not isinstance(transaction.paused_runs, PausedRuns):
+        transaction.paused_runs = PausedRuns(transaction)
+    return transaction.paused_runs
+
+
+async def refill_queues(writer: Writer) -> None:
+    """Admit, in batches, the runs that were skipped under pauses which have ended.
+
+    Survives a crash: the setting stays until all queues are done, and each worker that joins looks for it.
+    """
+    version = await writer.execute(lambda transaction: scalar(transaction.rows("find_setting", _SKIPPED)))
+    queue = None if version is None else ""
+    while queue is not None:
+        queue = await writer.execute(partial(_refill_some, version=version, after=queue))
+
+
+def _refill_some(transaction: Transaction, version: str, after: str) -> str | None:
+    """Make this commit admit the runs of a batch of queues. Returns the queue to continue after."""
+    if queues := [queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _AT_ONCE)]:
+        transaction.changed_queues.update(dict.fromkeys(queues, True))
+        return str(queues[-1])
+    transaction.lock(PAUSES)
+    is_over = not Pauses(scalar(transaction.rows("find_setting", PAUSES)))
+    if is_over and scalar(transaction.rows("find_setting", _SKIPPED)) == version:
+        transaction.execute("forget_setting", _SKIPPED)
+    return None

@@ -1,0 +1,50 @@
+"""May this begin? `hold_on` answers for admission under a limit, for a claim, and for the start of a step.
+
+A run's pause or gate reaches its descendants as a stored pause, so each run's own state has the answer. Pauses of
+queues and workflows change no run: `Pauses.over` finds them, for a run and its ancestors.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Literal
+
+from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.state import RunState
+
+Hold = Literal["expiry", "pause", "request", "timeout", "shutdown", "queue"]
+STORED_HOLDS = ("pause", "request")
+"""The holds that keep a run from being ready. They last until somebody acts on the run or on an ancestor."""
+
+
+def hold_on(
+    state: RunState, first_at: int | None = None, *, is_queue_paused: bool = False, is_stopping: bool = False
+) -> Hold | None:
+    """Return why nothing of a run may begin, or None if it may.
+
+    Args:
+        state: the run.
+        first_at: when it would begin, if nothing of it has begun yet.
+        is_queue_paused: its queue or workflow is paused, or that of an ancestor.
+        is_stopping: the worker that has it is shutting down.
+    """
+    if first_at is not None and state.expires_at is not None and state.expires_at <= first_at:
+        return "expiry"
+    if state.pause_at is not None:
+        return "pause"
+    if state.open_requests and any(request.holds for request in state.requests):
+        return "request"
+    if state.timed_out and is_overdue(state):
+        return "timeout"
+    return "shutdown" if is_stopping else "queue" if is_queue_paused else None
+
+
+def is_overdue(state: RunState) -> bool:
+    """Return whether the attempt has timed out, and fails as soon as none of its threads executes."""
+    return state.timed_out and state.cancel != "cancelling" and parse_policy(state.policy).on_timeout == "fail"
+
+
+def ancestors(state: RunState, load: Callable[[int], RunState | None]) -> Iterator[RunState]:
+    """Yield the runs above a run, from its parent, up to the first that has ended."""
+    while state.parent is not None and (parent := load(state.parent)) is not None and not parent.is_final:
+        yield (state := parent)

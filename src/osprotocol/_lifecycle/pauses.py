@@ -1,0 +1,78 @@
+"""Pause and resume a run. Its descendants inherit its pause, and are paused as well while it has an open gate."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from osprotocol._lifecycle.commands import Pause, Resume
+from osprotocol._lifecycle.holds import ancestors
+from osprotocol._lifecycle.spending import is_for_budget
+from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._lifecycle.transition import Transition
+
+
+def pause(transition: Transition, command: Pause) -> None:
+    state = transition.state
+    if command.following:
+        if state.is_final or state.cancel == "cancelling":
+            return
+    elif command.gate_above is not None and state.pause_by == f"run:{state.parent_id}":
+        _end(transition, command.by)  # a person's pause outlasts the gate
+    elif state.pause_at is not None:
+        raise transition.rejection("pause", "it is already paused")
+    elif state.is_final or state.cancel != "none":
+        raise transition.rejection("pause")
+    if state.pause_at is None:
+        _begin(transition, command.by, command.reason)
+    pass_down(transition)
+
+
+def resume(transition: Transition, command: Resume) -> None:
+    state = transition.state
+    if command.following and state.pause_by != command.by:
+        return
+    if state.is_final or state.pause_at is None:
+        raise transition.rejection("resume", "" if state.is_final else "it is not paused")
+    if command.gate_above is not None and state.pause_by == f"run:{state.parent_id}":
+        raise transition.rejection("resume", f"{command.gate_above}; answer that first")
+    _end(transition, command.by)
+    if command.gate_above is not None:
+        _begin(transition, f"run:{state.parent_id}", command.gate_above)
+    pass_down(transition)
+
+
+def pass_down(transition: Transition) -> None:
+    """Pause or resume the children, after a pause or a gate of the run has begun or ended."""
+    state = transition.state
+    if (state.children_moving or state.children_waiting) and not state.is_final:
+        transition.follow("children", pause_for_children(state) or Resume(f"run:{state.id}", following=True))
+
+
+def pause_for_children(state: RunState) -> Pause | None:
+    """Return the pause that the children of a run inherit now, if there is one."""
+    if state.pause_at is not None:
+        return Pause(f"run:{state.id}", state.pause_reason, following=True)
+    for gate in _gates(state):
+        why = "has spent its budget" if is_for_budget(gate) else "waits at a gate"
+        return Pause(f"run:{state.id}", f"run {state.id} {why}", following=True)
+    return None
+
+
+def gate_above(state: RunState, load: Callable[[int], RunState | None]) -> str | None:
+    """Return the reason for a pause if an ancestor has an open gate. A budget needs none: each step checks it."""
+    gated = (one for one in ancestors(state, load) if not all(map(is_for_budget, _gates(one))))
+    return next((f"run {one.id} waits at a gate" for one in gated), None)
+
+
+def _gates(state: RunState) -> list[RequestState]:
+    return [one for one in state.requests if one.holds and one.kind != "attention"]
+
+
+def _begin(transition: Transition, by: str, reason: str | None) -> None:
+    transition.set(pause_at=transition.now, pause_by=by, pause_reason=reason)
+    transition.emit("run.paused", {"by": by, "reason": reason})
+
+
+def _end(transition: Transition, by: str) -> None:
+    transition.clear_pause()
+    transition.emit("run.resumed", {"by": by})

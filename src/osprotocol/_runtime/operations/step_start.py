@@ -1,0 +1,96 @@
+"""What a try of a step waits for before it begins: holds, the budget, a thread or process, and its start record."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import hold_on
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.patches import take_own_patch
+from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.operations.budgets import pass_budget
+from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.replay import KEY
+from osprotocol._runtime.signals import Unwind
+from osprotocol._values.json import encode
+from osprotocol.errors import BudgetExceededError
+
+_FIRST_STEP = "1", "osprotocol first step"
+"""Our patch in a run with an expiry whose first step had to wait. It tells the next worker whether that has begun."""
+_WAITS, _BEGUN = '"waits"', '"begun"'
+
+
+def start_entry(call: StepCall) -> c.Entry:
+    """Return the record which says that a step may have had its effect."""
+    return call.entry("step.started", None if call.key is None else encode({KEY: call.key}))
+
+
+async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededError | None:
+    """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
+
+    Raises:
+        Unwind, BranchStopped: as `Attempt.pass_boundary`.
+    """
+    attempt, branch = call.attempt, call.branch
+    expires_at = attempt.state.expires_at if call.position == _FIRST_STEP[0] and _has_not_begun(attempt) else None
+    timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
+    try:
+        while True:
+            if timer is not None and (attempt.hold or (slots is not None and not slots.free)):
+                take_own_patch(attempt, *_FIRST_STEP, _WAITS)
+            await attempt.pass_boundary(branch, durable=True)
+            if (error := await pass_budget(attempt, branch, call.name)) is not None:
+                return error
+            if slots is not None and not slots.take() and not await slots.wait(attempt, branch):
+                continue
+            begins = False
+            try:
+                if slots is not None and attempt.worker.threads.is_exhausted:
+                    attempt.update_hold(stop=True)  # the run is parked, for another worker or for later
+                elif begins := await _commit_start(call, may_expire=timer is not None):
+                    return None
+            finally:
+                if slots is not None and not begins:
+                    slots.release()
+    finally:
+        if timer is not None:
+            timer.cancel()
+
+
+async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
+    """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
+    attempt, branch = call.attempt, call.branch
+    try:
+        if has_waited := may_expire and _FIRST_STEP in attempt.replay.patches:
+            take_own_patch(attempt, *_FIRST_STEP, _BEGUN)
+        if call.definition.options.at_most_once:
+            attempt.out.record(entry := start_entry(call))
+            branch.starting = entry
+        if has_waited or branch.starting is not None:
+            await attempt.pass_boundary(branch, durable=True, waits_if_held=False)
+            if attempt.is_blocked(branch):
+                return False
+        if may_expire:
+            _expire(attempt)
+            attempt.replay.note_patch(*_FIRST_STEP, _BEGUN)
+        if attempt.unwinding:
+            raise Unwind
+        branch.starting = None
+        return True
+    finally:
+        if not attempt.unwinding:
+            attempt.out.withdraw_starts((branch,))
+
+
+def _has_not_begun(attempt: Attempt) -> bool:
+    """Return whether it is certain that no worker has begun the first step of a run."""
+    replay, state = attempt.replay, attempt.state
+    is_first_claim = state.chapter == 1 and replay.counts["run.claimed"] == 1
+    return replay.patches.get(_FIRST_STEP, _WAITS if is_first_claim else _BEGUN) == _WAITS
+
+
+def _expire(attempt: Attempt) -> None:
+    """End a run whose first step has not begun, if it is too late for that."""
+    if hold_on(attempt.state, attempt.worker.clock.now()) == "expiry" and not attempt.is_parked:
+        attempt.leave(c.EndCancelled(attempt.epoch, "expired", "expiry"))
