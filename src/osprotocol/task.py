@@ -69,6 +69,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
             return await ctx.step(step, *args, **kwargs)
 
         self._step: StepDefinition = step.__osp_step__
+        self._is_task = True
         self._pool = "processes" if self._step.options.process else None if self._step.is_async else "threads"
         super().__init__(run_step, name=name, **settings)
 

@@ -374,6 +374,7 @@ class Workflow(Generic[P, R]):
     _has_old_forms: ClassVar[bool] = True
     """Whether it may be started in the forms of the first release."""
     _first_argument: ClassVar[int] = 1
+    _is_task = False
     _pool: str | None = None  # of a task's step
     """How many parameters of its function come before those of the input."""
 

@@ -13,7 +13,8 @@ from osprotocol._lifecycle.commands import (
     FailedTry,
     JudgeCancel,
 )
-from osprotocol._lifecycle.formats import NEWEST_FORMAT
+from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
+from osprotocol._lifecycle.holds import attention_for
 from osprotocol._lifecycle.policy import backoff_us
 from osprotocol._lifecycle.retries import note_failure
 from osprotocol._lifecycle.state import RunState
@@ -78,15 +79,14 @@ def cancel(transition: Transition, command: Cancel) -> None:
         return
     graceful = transition.policy.graceful if command.graceful is None else command.graceful
     reason = command.reason if command.reason is not None else transition.policy.cancel_reason
-    if state.attempt == 0 or state.attempt_at is None or not graceful:
-        # No cleanup: the code has not started, the run is between attempts, or the cancel is not graceful.
+    if state.attempt == 0 or not graceful:
         if state.cancel == "none" or command.reason is not None:
             transition.set(cancel_by=command.by, cancel_reason=reason)
         end_cancelled(transition, None, None)
         transition.reply = "cancelled"
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
         transition.reply = "cancelling" if state.cancel == "cancelling" else "asked"
-    elif state.judged and not command.following:
+    elif state.judged and not command.following and state.attempt_at is not None:
         transition.set(cancel="asked", cancel_at=transition.now, cancel_by=command.by, cancel_reason=reason)
         transition.emit("run.cancel-asked", {"by": command.by, "reason": reason})
         transition.reply = "asked"
@@ -95,18 +95,20 @@ def cancel(transition: Transition, command: Cancel) -> None:
         transition.reply = "cancelling"
 
 
-def cleanup_deadline(transition: Transition) -> int:
-    """Return the deadline of a cleanup that starts now. Its time only counts while a worker owns the run."""
-    return transition.now + transition.policy.graceful_timeout_ms * _US_PER_MS
+def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
+    """Return the deadline of a cleanup that starts after a wait; None while its clock is stopped."""
+    state = transition.state
+    if state.owner is None or state.open_requests or state.abandoned_step is not None:
+        return None
+    return transition.now + wait_us + transition.policy.graceful_timeout_ms * _US_PER_MS
 
 
 def await_stopped(transition: Transition, command: AwaitStopped) -> None:
     """Show which thread holds the run, and keep the wait for stopped work from using up the time for a cleanup."""
     transition.fence(command.epoch)
-    if transition.state.cancel == "cancelling":
-        deadline = cleanup_deadline(transition) + max(0, command.until - transition.now)
-        transition.set(cancel_deadline=deadline if command.step is None else None)
     transition.set(abandoned_step=command.step)
+    if transition.state.cancel == "cancelling":
+        transition.set(cancel_deadline=cleanup_deadline(transition, max(0, command.until - transition.now)))
     transition.emit("run.draining", {"step": command.step})
 
 
@@ -114,8 +116,10 @@ def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
     """Close the open requests, clear any pause, and wake the code for its cleanup."""
     state = transition.state
     transition.clear_pause()
+    if attention_for(state, "mismatch"):
+        transition.require_format(SAFE_RECOVERY)  # an older worker would end the run without its cleanup
     transition.close_open_requests()
-    deadline = None if state.owner is None or state.abandoned_step is not None else cleanup_deadline(transition)
+    deadline = cleanup_deadline(transition)
     deadline_text = None if deadline is None else to_iso(deadline)
     number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
     transition.set(
@@ -124,7 +128,9 @@ def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
         cancel_by=by,
         cancel_reason=reason,
         cancel_deadline=deadline,
+        attempt_at=state.attempt_at or transition.now,  # between two attempts, the cleanup is part of the last
         wake_at=None,
+        retry_at=None,
         retrying=None,
     )
     transition.wake(number)

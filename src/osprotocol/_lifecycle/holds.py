@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterator
 from typing import Literal
 
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._values.json import decode_or
 
 Hold = Literal["expiry", "pause", "request", "timeout", "shutdown", "queue"]
 STORED_HOLDS = ("pause", "request")
@@ -42,6 +43,12 @@ def hold_on(
 def is_overdue(state: RunState) -> bool:
     """Return whether the attempt has timed out, and fails as soon as none of its threads executes."""
     return state.timed_out and state.cancel != "cancelling" and parse_policy(state.policy).on_timeout == "fail"
+
+
+def attention_for(state: RunState, reason: str) -> RequestState | None:
+    """Return the attention request that holds a run for this reason, if there is one."""
+    holding = (one for one in state.requests if one.holds and one.kind == "attention")
+    return next((one for one in holding if decode_or(one.payload or "{}", dict, {}).get("reason") == reason), None)
 
 
 def ancestors(state: RunState, load: Callable[[int], RunState | None]) -> Iterator[RunState]:

@@ -8,6 +8,7 @@ from osprotocol import _limits
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle.commands import OpenRequest
 from osprotocol._lifecycle.eligibility import check_quorum, identity
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.pauses import pass_down
 from osprotocol._lifecycle.rules import Rules, text_of
 from osprotocol._lifecycle.state import RequestState
@@ -33,8 +34,13 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     state = transition.state
     if command.epoch is not None:
         transition.fence(command.epoch)
-    if state.is_final or state.cancel == "cancelling":
+    if state.is_final or (state.cancel == "cancelling" and command.kind != "attention"):
         raise transition.rejection(f"ask for {command.kind}", "" if state.is_final else "it is ending")
+    if state.cancel == "cancelling":
+        transition.require_format(SAFE_RECOVERY)
+        transition.set(cancel_deadline=None)
+        advice = f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it."
+        command = command._replace(prompt=f"{command.prompt} {advice}")
     rules = _rules(transition, command)
     check_quorum((*command.approvers, *rules.escalate_to), command.required, rules.excluded)
     if command.kind != "attention":

@@ -88,6 +88,12 @@ class Transition:
         """Mark the run as runnable because of the event with this number."""
         self.state.wake = number
 
+    def require_format(self, format: int) -> None:
+        """Keep the workers that do not know a format from the run."""
+        if format > self.state.format:
+            self.set(format=format)
+            self.emit("run.format-raised", {"format": format})
+
     def rejection(self, command: str, advice: str = "") -> InvalidTransitionError:
         """Return the error for a command that the run's status does not allow."""
         status = "cancelling" if self.state.cancel == "cancelling" else self.state.status.value
@@ -208,7 +214,8 @@ class Transition:
 def _status(state: RunState, held: bool) -> RunStatus:
     if state.attempt == 0:
         return RunStatus.PENDING
-    if state.executing or state.cancel == "cancelling" or (state.wake and not held) or state.children_moving:
+    is_cleaning_up = state.cancel == "cancelling" and not state.open_requests
+    if state.executing or is_cleaning_up or (state.wake and not held) or state.children_moving:
         return RunStatus.IN_PROGRESS
     if state.open_requests or state.pause_settled_at is not None or state.children_waiting:
         return RunStatus.AWAITING
@@ -240,7 +247,7 @@ def stop_active_clock(state: RunState, at: int) -> None:
 
 def _is_ready(state: RunState, held: bool) -> bool:
     """Return whether a worker may claim a run that has not ended and has no owner."""
-    if state.cancel == "cancelling" or (state.cancel == "asked" and state.retry_at is None):
+    if (state.cancel == "cancelling" and not state.open_requests) or (state.cancel == "asked" and not state.retry_at):
         return True
     if state.attempt == 0:
         return not held and state.wake_at is None and (state.line is None or state.placed_at is not None)

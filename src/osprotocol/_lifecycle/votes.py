@@ -7,7 +7,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import to_iso
-from osprotocol._lifecycle import edits, spending
+from osprotocol._lifecycle import completion, edits, spending
 from osprotocol._lifecycle.commands import (
     AddStarters,
     Cancel,
@@ -443,14 +443,14 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
     transition.put(request)
     number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)
     transition.reply = request
+    if transition.state.cancel == "cancelling":
+        transition.set(cancel_deadline=completion.cleanup_deadline(transition))
     if request.position is not None:
         transition.wake(number)
     elif request.kind == "attention":
         transition.set(deaths=0)
         transition.wake(number)
     elif request.on_reject == "cancel" and (status == "rejected" or (status == "expired" and not request.auto_approve)):
-        from osprotocol._lifecycle import completion
-
         reason = data.get("reason") or f"a gate was {status}"
         completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
         transition.reply = request
@@ -482,8 +482,12 @@ def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
     request = next((known for known in state.requests if known.id == command.request_id), None)
     if request is None:
         raise RequestNotFoundError(state.id, command.request_id, "input")
-    if request.status not in ("answered", "approved") or state.cancel == "cancelling":
-        return  # it was closed otherwise in the meantime, or the run is cancelling and asks nobody
+    is_ended_by_cancel = state.cancel == "cancelling" and (
+        request.kind != "attention" or request.opened_at < (state.cancel_at or 0)
+    )
+    if request.status not in ("answered", "approved") or is_ended_by_cancel:
+        return
+    transition.set(cancel_deadline=None)
     request = edits.unchanged(request)._replace(
         status="open",
         closed_at=None,

@@ -462,10 +462,14 @@ class Claimer:
 
     def _open_attention(self, transaction: Transaction, key: int, problem: str) -> None:
         prompt = (
-            f"The journal of this run is damaged ({problem}), so the run was stopped. Cancel it, or restore a backup."
+            f"The journal of this run is damaged ({problem}), so the run was stopped, and no cleanup can run. "
+            f"Cancel it, or restore a backup."
         )
-        payload = encode({"reason": "damaged"})
-        if transaction.state(key).cancel != "none":
+        payload, state = encode({"reason": "damaged"}), transaction.state(key)
+        if state.cancel == "asked":  # no verdict is possible
+            transaction.apply(key, c.Cancel(state.cancel_by or "", state.cancel_reason, True, following=True))
+        asked = [] if state.cancel == "none" else transaction.requests(key)
+        if any(one.payload == payload and one.status == "cancelled" for one in asked):  # the cancel is the answer
             transaction.apply(key, c.Cancel("damaged journal", graceful=False))
             transaction.keep()
             return

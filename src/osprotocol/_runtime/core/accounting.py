@@ -69,11 +69,7 @@ def check_suspended(attempt: Attempt) -> None:
     with suppress(Unwind):  # the store has failed
         if not _is_passed(attempt, missing.position) and (may_continue or renumber(attempt, missing)):
             return
-        if attempt.replay.is_over and attempt.state.cancel == "cancelling" and not attempt.cancel_delivered:
-            attempt.replay.unclaimed.clear()  # the cancel has ended them, and the cleanup still has to run
-            attempt.pump()
-        else:
-            stop_if_unclaimed(attempt, _WAITS)
+        stop_if_unclaimed(attempt, _WAITS)
 
 
 def _is_passed(attempt: Attempt, position: str) -> bool:

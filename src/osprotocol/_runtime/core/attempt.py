@@ -88,7 +88,7 @@ class Attempt:
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
     last: Event | None = None
-    is_parked = is_paused = has_new_outcome = False
+    is_parked = is_paused = is_mismatched = has_new_outcome = False
     unread: list[Event] | None = None
     pacer: Pacer | None = None
     draws: Draws | None = None
@@ -666,6 +666,7 @@ class Attempt:
 
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""
+        self.is_mismatched = True
         stop_for(self, difference)
 
     def on_write_rejected(self, error: BaseException) -> None:
@@ -704,6 +705,8 @@ class Attempt:
         self.judging = False
         if operation.error is not None:
             self.on_write_rejected(operation.error)
+        elif self.is_mismatched:
+            self.worker.release_claim(self.state.but(epoch=self.epoch))
         else:
             self.pump()
 

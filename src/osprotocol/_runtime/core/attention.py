@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import tried_field
+from osprotocol._lifecycle.formats import SAFE_RECOVERY, tried_field
+from osprotocol._lifecycle.holds import attention_for
 from osprotocol._runtime.core.mismatch import INPUT, Difference
 from osprotocol._runtime.replay import MISMATCHED, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.versions import definitions_elsewhere
-from osprotocol._store.transaction import LogRow
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 from osprotocol.errors import CorruptDatabaseError
@@ -40,17 +40,25 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
     tried = {*attempt.replay.mismatched_codes, *codes.values()}
     note = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
+    authors, has_cleanup = {one.code for one in attempt.replay.recorded.values()}, _may_have_cleanup(attempt)
 
     def record_mismatch(transaction: Transaction) -> Any:
+        if transaction.state(key).cancel == "asked" and attempt.judging:
+            return None  # the verdict needs this claim, and releases it
         state = transaction.apply(key, c.Note(MISMATCHED, note)).state
         workers = transaction.rows("living_workers")
-        found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
-        others = {one.input_code if for_input else one.code for one in found} - tried
-        if not others and not difference.may_replace:
-            if state.cancel == "cancelling":  # it can ask nobody
-                text = f"the cleanup was skipped, because the code does not match the journal. {difference.text}"
-                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
-                return transaction.apply(key, c.EndCancelled(attempt.epoch))
+
+        def elsewhere() -> set[str]:
+            found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
+            return {one.code for one in found if (one.input_code if for_input else one.code) not in tried}
+
+        if state.cancel == "cancelling" and not has_cleanup:
+            return transaction.apply(key, c.EndCancelled(attempt.epoch))
+        if state.cancel == "cancelling" and not (elsewhere() and elsewhere() <= authors):
+            # An older worker whose code does not match either would end the run without its cleanup.
+            state = transaction.apply(key, c.RequireFormat(attempt.epoch, SAFE_RECOVERY)).state
+        others = elsewhere()
+        if not others and not difference.may_replace and not attention_for(state, "mismatch"):
             payload = encode({**difference.payload, tried_field(state.format): sorted(tried)})
             return _open_attention_request(transaction, attempt, difference.prompt, payload)
         decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))
@@ -61,6 +69,13 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
     attempt.out.transact(record_mismatch)
     if not attempt.unwinding:
         attempt.leave(None)
+
+
+def _may_have_cleanup(attempt: Attempt) -> bool:
+    """Return False for a task, and for a run whose input no code could read so far."""
+    replay = attempt.replay
+    has_executed = replay.counts["run.claimed"] > replay.counts[MISMATCHED] + 1 or attempt.state.chapter > 1
+    return not attempt.workflow._is_task and (has_executed or bool(replay.recorded))
 
 
 def stop_for_damage(attempt: Attempt, error: CorruptDatabaseError) -> None:
@@ -79,7 +94,7 @@ def check_length(attempt: Attempt) -> None:
     if attempt.state.event < most * 4 // 5:
         return
     length = attempt.state.length - attempt.replay.uncounted
-    if length >= most:
+    if length >= most and attempt.state.cancel == "none":  # a cleanup is limited by its time
         prompt = (
             f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN = {most}. "
             f"Cancel the run, and split its work into child runs, or into chapters with ctx.continue_with(...)."

@@ -61,6 +61,9 @@ class Host(Protocol):
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unwind the code of an attempt, and end the attempt with an error."""
 
+    def release_claim(self, claimed: RunState) -> None:
+        """Release a run to all workers if this claim on it still holds."""
+
     def release_after_store_error(self, attempt: Attempt) -> None:
         """Release the run of an attempt after the store failed."""
 

@@ -33,6 +33,10 @@ class Slots:
         found = {run: [one for one in list(waits) if not one.done()] for run, waits in self._waiting.copy().items()}
         return {run: waits for run, waits in found.items() if waits}
 
+    def has_waiting(self, attempt: Attempt) -> bool:
+        """Return whether a step of this run waits."""
+        return not all(one.done() for one in reversed(self._waiting.get(attempt, ())))
+
     def take(self) -> bool:
         """Take a slot if one is free."""
         if not self.free:

@@ -6,7 +6,8 @@ The code gets its cancel or its timeout at once, as it does in a replay. Only th
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -22,6 +23,9 @@ from osprotocol._runtime.signals import Unwind
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
+    from osprotocol._runtime.core.slots import Slots
+
+_NEVER_US = 365 * 86_400 * US_PER_S
 
 
 @dataclass(eq=False, slots=True)
@@ -110,6 +114,21 @@ def _record_wait(attempt: Attempt) -> None:
     step = next((one.what for one in attempt.stragglers if one.keeps_slot), None)
     until = max((one.until or 0 for one in attempt.stragglers), default=0)
     attempt.out.send(c.AwaitStopped(attempt.epoch, step, until))
+
+
+@contextmanager
+def cleanup_clock_stopped(attempt: Attempt, slots: Slots) -> Iterator[None]:
+    """Keep the wait for a thread or process that other runs have from using up the time for a cleanup."""
+    stops = attempt.cancel_delivered and not (
+        attempt.stragglers or slots.has_waiting(attempt) or attempt.worker.running.of(attempt.key)
+    )
+    if stops:
+        attempt.out.send(c.AwaitStopped(attempt.epoch, None, attempt.worker.clock.now() + _NEVER_US))
+    try:
+        yield
+    finally:
+        if stops and not attempt.unwinding:
+            _record_wait(attempt)
 
 
 class Draining(Protocol):

@@ -655,10 +655,12 @@ async def ask_attention(
 
     Return None to execute it, the JSON of a substitute result, or `ACCEPT` and the digest of a reusable record.
     """
-    text = encode(payload)
+    text, is_cleanup = encode(payload), attempt.cancel_delivered
     wait = Wait(loop=attempt.loop)
 
     def begin(transaction: Transaction) -> Any:
+        if transaction.state(attempt.key).cancel == "cancelling" and not is_cleanup:
+            return None  # a cancel came first, and is delivered to this wait
         key, digest = transaction.next_request_key(), shown_digest(prompt, text)
         command = c.OpenRequest(attempt.epoch, key, "attention", position, prompt, text, digest)
         return transaction.apply(attempt.key, command)

@@ -9,6 +9,7 @@ from osprotocol._lifecycle.holds import hold_on
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.core.stragglers import cleanup_clock_stopped
 from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.replay import KEY
@@ -42,8 +43,10 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededEr
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
                 return error
-            if slots is not None and not slots.take() and not await slots.wait(attempt, branch):
-                continue
+            if slots is not None and not slots.take():
+                with cleanup_clock_stopped(attempt, slots):
+                    if not await slots.wait(attempt, branch):
+                        continue
             begins = False
             try:
                 if slots is not None and attempt.worker.threads.is_exhausted:

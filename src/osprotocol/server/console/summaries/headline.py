@@ -54,8 +54,9 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         return Headline("")  # a failure has its own card, and the timeline shows the duration
     more = _waiting_sentences(run, requests, now)
     if run.cancelling:
+        waits = (run.stuck, *more) if run.stuck else more
         by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
-        return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), ("Its cleanup is running.",))
+        return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), waits or ("Its cleanup is running.",))
     pause = own_pause(run)
     if pause is not None:
         return _paused(pause, timeline, more, now)
