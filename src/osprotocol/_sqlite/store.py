@@ -358,6 +358,8 @@ class Store:
         touched: set[Any] = {key for (key,) in connection.execute(QUERIES["runs_since"], (since,))}
         self.external_commits += 1
         self.deletions += 0 in touched
+        if 0 in touched:  # the events by which we would notice the end of a deleted run are gone too
+            touched |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
         mine = self.interest.watched_among(touched) | (touched & self.owned.keys())
         ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
         self.ready += ready
