@@ -20,7 +20,7 @@ from osprotocol._sqlite.database import migrate as prepare_file
 from osprotocol._sqlite.database import translated as file_errors
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.queries import DEATHS
-from osprotocol._store.restore import MARK, OFF, marker_for
+from osprotocol._store.restore import mark_as_backup
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineError
 
@@ -110,8 +110,7 @@ def save(address: Address, target: Path, now: int) -> None:
             for table, columns, rows in _everything(address, tables_of(file)):
                 places = ", ".join("?" * len(columns))
                 file.executemany(f"INSERT INTO {table} ({', '.join(columns)}) VALUES ({places})", rows)  # noqa: S608
-            file.execute(QUERIES["put_setting"], (MARK, marker_for(address.shown, now)))
-            file.execute(QUERIES["stop_webhooks"], (now, OFF))
+            mark_as_backup(lambda name, *values: file.execute(QUERIES[name], values).fetchall(), address.shown, now)
         file.execute("PRAGMA journal_mode = DELETE")
     with partial.open("rb") as written:
         os.fsync(written.fileno())

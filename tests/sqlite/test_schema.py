@@ -32,6 +32,7 @@ ALLOWED_SCANS = {
     "unfinished_groups": "only the index of unfinished runs, as count_runs",
     "count_by_chosen_queue": "likewise",
     "retrying_runs": "likewise",
+    "warn_of_restore": "only the index of open requests, once for a backup",
     "open_attention": "only the index of open attention requests",
     "ended_workflows": "a row for each workflow, status and bucket",
     "duration_buckets": "likewise",

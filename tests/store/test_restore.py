@@ -75,19 +75,20 @@ async def asked(client: Client) -> dict[str, str]:
 async def test_what_may_have_gone_on_in_the_original_asks_first(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """What executed, and what has become due since. Who waits for a person or a later instant just goes on waiting."""
+    """All that moves by itself. A run that only waits for a person just goes on waiting."""
     copy, ids = await made(tmp_path)
     caplog.set_level(logging.WARNING, "osprotocol")
     async with connect_hooked(copy, clock=two_hours_later(), durability="off") as client:
         assert await asked(client) == {
             ids["executing"]: "attention",
             ids["slept 1"]: "attention",
+            ids["slept 100"]: "attention",
             ids["approved"]: "approval",
         }
         assert _done == ["executing"]
         (request,) = (await client.get(ids["executing"])).requests
         assert "is a backup of" in request.prompt
-        assert "2 runs were unfinished then" in caplog.text
+        assert "3 runs were unfinished then" in caplog.text
         await (await client.get(ids["approved"])).approve()
         assert await (await client.get(ids["approved"], asks)).result == "approved"
         assert await (await client.create_run(sleeps, 0).start()).result == "slept 0"
@@ -102,7 +103,7 @@ async def test_a_run_of_a_backup_goes_on_when_a_person_says_so(tmp_path: Path) -
         await (await client.get(ids["executing"])).respond("retry")
         assert await (await client.get(ids["executing"], executes)).result == "executing"
     async with connect_hooked(copy, clock=two_hours_later(), durability="off") as client:
-        assert await asked(client) == {ids["approved"]: "approval"}
+        assert await asked(client) == {ids["approved"]: "approval", ids["slept 100"]: "attention"}
 
 
 async def test_who_only_looks_into_a_backup_changes_nothing(tmp_path: Path) -> None:

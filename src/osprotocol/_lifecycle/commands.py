@@ -258,12 +258,16 @@ class RetryNow(NamedTuple):
 
 
 class Cancel(NamedTuple):
-    """`graceful` None means as the run's options say. `following` is a parent's; it never fails."""
+    """`graceful` None means as the run's options say. `following` is a parent's; it never fails.
+
+    `is_confirmed`: a person has cancelled an ancestor, so a restore no longer holds the cleanup.
+    """
 
     by: str
     reason: str | None = None
     graceful: bool | None = None
     following: bool = False
+    is_confirmed: bool = False
 
 
 class JudgeCancel(NamedTuple):
@@ -415,6 +419,7 @@ class ChildChanged(NamedTuple):
     position: str
     before: str
     after: str
+    is_cancelling: bool = False
 
 
 class ChildSpent(NamedTuple):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle.commands import (
     AwaitStopped,
@@ -14,7 +16,7 @@ from osprotocol._lifecycle.commands import (
     JudgeCancel,
 )
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
-from osprotocol._lifecycle.holds import attention_for
+from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.policy import backoff_us
 from osprotocol._lifecycle.retries import note_failure
 from osprotocol._lifecycle.state import RunState
@@ -24,6 +26,8 @@ from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 
 _US_PER_MS = 1_000
+_AUTOMATIC = re.compile(r"expiry|timeout|(run|schedule):.*")
+"""Those who cancel and are not people."""
 
 
 def complete(transition: Transition, command: Complete) -> None:
@@ -91,7 +95,7 @@ def cancel(transition: Transition, command: Cancel) -> None:
         transition.emit("run.cancel-asked", {"by": command.by, "reason": reason})
         transition.reply = "asked"
     else:
-        begin_cancel(transition, command.by, reason)
+        begin_cancel(transition, command.by, reason, is_confirmed=command.is_confirmed)
         transition.reply = "cancelling"
 
 
@@ -112,13 +116,19 @@ def await_stopped(transition: Transition, command: AwaitStopped) -> None:
     transition.emit("run.draining", {"step": command.step})
 
 
-def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
-    """Close the open requests, clear any pause, and wake the code for its cleanup."""
+def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_confirmed: bool = False) -> None:
+    """Close the open requests, clear any pause, and wake the code for its cleanup.
+
+    In a restored backup, the cleanup stays held unless a person has cancelled since.
+    """
     state = transition.state
     transition.clear_pause()
-    if attention_for(state, "mismatch"):
-        transition.require_format(SAFE_RECOVERY)  # an older worker would end the run without its cleanup
-    transition.close_open_requests()
+    restored = attention_for(state, RESTORED)
+    is_since = restored is None or state.cancel_at is None or state.cancel_at >= restored.opened_at
+    is_confirmed |= is_since and not _AUTOMATIC.fullmatch(by)
+    if attention_for(state, "mismatch") or (restored and not is_confirmed):
+        transition.require_format(SAFE_RECOVERY)  # an older worker would not wait for the answer
+    transition.close_open_requests(but=None if is_confirmed else restored)
     deadline = cleanup_deadline(transition)
     deadline_text = None if deadline is None else to_iso(deadline)
     number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
@@ -135,7 +145,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
     )
     transition.wake(number)
     if state.children_moving or state.children_waiting:
-        transition.follow("children", cancel_for_children(state))
+        transition.follow("children", cancel_for_children(state)._replace(is_confirmed=is_confirmed))
 
 
 def cancel_for_children(state: RunState) -> Cancel:

@@ -6,7 +6,7 @@ queues and workflows change no run: `Pauses.over` finds them, for a run and its 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Literal
 
 from osprotocol._lifecycle.policy import parse_policy
@@ -16,6 +16,8 @@ from osprotocol._values.json import decode_or
 Hold = Literal["expiry", "pause", "request", "timeout", "shutdown", "queue"]
 STORED_HOLDS = ("pause", "request")
 """The holds that keep a run from being ready. They last until somebody acts on the run or on an ancestor."""
+RESTORED = "restored"
+"""The reason of the attention request that holds a run in a restored backup."""
 
 
 def hold_on(
@@ -49,6 +51,12 @@ def attention_for(state: RunState, reason: str) -> RequestState | None:
     """Return the attention request that holds a run for this reason, if there is one."""
     holding = (one for one in state.requests if one.holds and one.kind == "attention")
     return next((one for one in holding if decode_or(one.payload or "{}", dict, {}).get("reason") == reason), None)
+
+
+def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
+    """Return the open requests for which an answer without an id may be. The hold of a restore takes only ``retry``."""
+    holds = [key for key, one in payload_by_id.items() if isinstance(one, dict) and one.get("reason") == RESTORED]
+    return [key for key in payload_by_id if (key in holds) == (answer == "retry")] or list(payload_by_id)
 
 
 def ancestors(state: RunState, load: Callable[[int], RunState | None]) -> Iterator[RunState]:

@@ -76,10 +76,10 @@ class Transition:
         others = [known for known in self.state.requests if known.is_open and known.key != request.key]
         self.set(requests=(*others, request), open_requests=len(others) + request.is_open)
 
-    def close_open_requests(self, position: str | None = None) -> None:
+    def close_open_requests(self, position: str | None = None, *, but: RequestState | None = None) -> None:
         """Cancel all open requests, or only those at `position`."""
         for request in self.state.requests:
-            if request.is_open and position in (None, request.position):
+            if request.is_open and position in (None, request.position) and request is not but:
                 self.put(request._replace(status="cancelled", closed_at=self.now))
                 data = {"requestId": request.id, "outcome": "cancelled"}
                 self.emit("request.closed", data, request.position, request.kind)
@@ -207,7 +207,7 @@ class Transition:
         if before != after:
             from osprotocol._lifecycle.commands import ChildChanged
 
-            command = ChildChanged(state.id, state.position or "", before, after)
+            command = ChildChanged(state.id, state.position or "", before, after, state.cancel == "cancelling")
             self.follow("parent", command)
 
 

@@ -33,6 +33,7 @@ from osprotocol._lifecycle.eligibility import (
 )
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.formats import tried_codes
+from osprotocol._lifecycle.holds import RESTORED, attention_for, meant_by
 from osprotocol._lifecycle.pauses import pass_down
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
@@ -242,8 +243,13 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
 
 
 def respond(transition: Transition, command: Respond) -> None:
+    request_id = command.request_id
+    if request_id is None and attention_for(transition.state, RESTORED):
+        asked = [one for one in transition.state.requests if one.is_open and one.kind in ("input", "attention")]
+        meant = meant_by(decode(command.answer), {one.id: decode(one.payload) for one in asked})
+        request_id = meant[0] if len(meant) == 1 else None
     ready = _ready_to_answer(
-        transition, command.request_id, ("input", "attention"), command.by, command.seen, command.eligibility
+        transition, request_id, ("input", "attention"), command.by, command.seen, command.eligibility
     )
     if ready is None:
         return
@@ -439,6 +445,9 @@ def reconsider(transition: Transition, command: Reconsider) -> None:
 
 def close(transition: Transition, request: RequestState, status: str, data: dict[str, Any]) -> None:
     """Close a request, then wake its run or apply the gate's `on_reject`."""
+    is_answer = transition.state.open_requests > 1 and status in _DECIDED_BY_PEOPLE and request.topic is None
+    if is_answer and (restored := attention_for(transition.state, RESTORED)) and restored.key > request.key:
+        close(transition, restored, "cancelled", {"requestId": restored.id})  # the person was warned
     request = request._replace(status=status, closed_at=transition.now)
     transition.put(request)
     number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)

@@ -12,7 +12,7 @@ import apsw
 
 from osprotocol._sqlite.database import sync_folder, translated
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._store.restore import MARK, OFF, marker_for
+from osprotocol._store.restore import mark_as_backup
 from osprotocol.errors import ReadOnlyError
 
 Using = Callable[[], AbstractContextManager[None]]
@@ -46,8 +46,7 @@ def backup(source: Path, target: Path, now: int, reader: Using = contextlib.null
     partial = partial_file_for(target)
     with translated(source), contextlib.closing(apsw.Connection(str(partial))) as writing:
         copy_into(writing, source, reader)
-        writing.execute(QUERIES["put_setting"], (MARK, marker_for(source, now)))
-        writing.execute(QUERIES["stop_webhooks"], (now, OFF))
+        mark_as_backup(lambda name, *values: writing.execute(QUERIES[name], values).fetchall(), source, now)
         writing.execute("PRAGMA journal_mode = DELETE")
     partial.rename(target)
     sync_folder(target.parent)

@@ -3,42 +3,67 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
+from typing import Any
 
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
+from osprotocol._lifecycle.holds import RESTORED, attention_for
+from osprotocol._lifecycle.schedules import tick_of
+from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 MARK = "backup"
 """The setting that marks a database as a backup, until its unfinished runs have been held."""
-REASON = "restored"
-"""The reason in the payload of the attention request."""
-OFF = "this database is a restored backup"
+_PERIOD = "restored"
+"""The setting that says from when to when the original may have advanced. Ticks of that period are held."""
+_OFF = "this database is a restored backup"
 """The reason why its webhooks are disabled: the original may still be delivering to them."""
+_WARNING = "This database is a restored backup"
 _AT_ONCE = 500
+
+Period = dict[str, Any]
+"""The value of either setting: the source ``of`` a backup, made ``at``, which may have advanced ``until``."""
 
 _log = logging.getLogger("osprotocol")
 
 
-def marker_for(source: Path | str, now: int) -> str:
-    """Return the value of the setting `MARK` for a new backup."""
-    return encode({"of": str(source), "at": now, "held": 0, "after": 0})
+def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path | str, now: int) -> None:
+    """Turn a copy into a backup. `query` runs a named query on it. The copying began at `now`."""
+    newest = scalar(query("newest_unfinished")) or 0
+    marker = {"of": str(source), "at": now, "newest": newest, "held": 0, "after": 0}
+    query("put_setting", MARK, encode(marker))
+    query("stop_webhooks", now, _OFF)
+    _warn(query, marker)
+
+
+def _warn(query: Callable[..., object], marker: Period) -> None:
+    """Put a warning on the open requests. Those that a timeout would approve wait for a person instead."""
+    text = f"{_WARNING}: this request may have been answered and acted on since {to_iso(marker['at'])}."
+    query("warn_of_restore", text, f"{_WARNING}%", max(marker["at"], marker.get("newest", 0)))
 
 
 def hold_unfinished_runs(transaction: Transaction) -> bool:
-    """Open attention requests for a batch of the runs that were active at the backup. False when none is left.
-
-    Runs that wait for a person, or for an instant in the future, are not held.
-    """
+    """Open attention requests for a batch of the runs that were unfinished at the backup. False when none is left."""
+    transaction.lock(MARK)
     rows = transaction.rows("find_setting", MARK)
     if not rows:
         return False
     marker = decode(scalar(rows))
-    keys = [key for (key,) in transaction.rows("under_way", marker["after"], marker["at"], transaction.now, _AT_ONCE)]
-    marker["held"] += sum(_hold(transaction, key, marker["of"], marker["at"]) for key in keys)
+    if not marker["after"]:
+        transaction.execute("put_setting", _PERIOD, encode({**marker, "until": transaction.now}))
+        _warn(transaction.execute, marker)  # an earlier release may have made the backup
+    keys = transaction.keys("under_way", marker["after"], max(marker["at"], marker.get("newest", 0)), _AT_ONCE)
+    transaction.preload(keys)
+    for key in keys:
+        with transaction.isolated(f"cannot hold the restored run in row {key}"):
+            if _must_hold(transaction, transaction.state(key), marker["at"]):
+                _hold(transaction, key, marker, "This run was unfinished then, and its next steps may already have run")
+                marker["held"] += 1
     if keys:
         marker["after"] = keys[-1]
         transaction.execute("put_setting", MARK, encode(marker))
@@ -52,12 +77,42 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
     return False
 
 
-def _hold(transaction: Transaction, key: int, source: str, at: int) -> bool:
+def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
+    """Return False for a run that only a warned person can move, or that one has already answered."""
+    if attention_for(run, RESTORED):
+        return False
+    if run.updated_at >= backup_at and any(
+        one.status in ("approved", "rejected", "answered")
+        and (one.closed_at or 0) >= backup_at
+        and (one.message or "").startswith(_WARNING)
+        for one in transaction.requests(run.key)
+    ):
+        return False
+    kinds = {one.kind for one in run.requests if one.is_open}
+    has_work = run.executing or run.wake or run.wake_at or run.due_at or run.children_moving or run.children_waiting
+    may_be_cancelled = run.parent or run.line or run.cancel != "none" or tick_of(run.seed, run.labels)
+    return bool(has_work or may_be_cancelled or not kinds or kinds - {"approval", "input"})
+
+
+def restored_period(transaction: Transaction) -> Period | None:
+    """Return the period of the last restore, which lasts until a worker has joined; None if there was no restore."""
+    found = dict(transaction.rows("find_two_settings", MARK, _PERIOD))
+    return {"until": transaction.now, **decode(found.get(MARK) or found[_PERIOD])} if found else None
+
+
+def hold_tick(transaction: Transaction, key: int, tick: int, period: Period | None) -> None:
+    """Hold the new run of a tick if that was due before the restore."""
+    if period is not None and tick <= period["until"]:
+        _hold(transaction, key, period, f"This run was due at {to_iso(tick)}, so it may already have run")
+
+
+def _hold(transaction: Transaction, key: int, marker: Period, doubt: str) -> None:
+    source, at = marker["of"], to_iso(marker["at"])
     prompt = (
-        f"This database is a backup of {source}, made {to_iso(at)}. This run was unfinished then, and its next steps "
-        f"may already have run. Answer 'retry' to continue the run, or cancel it."
+        f"This database is a backup of {source}, made {at}. {doubt}. Answer 'retry' to continue the run, or cancel it."
     )
-    payload = encode({"reason": REASON, "backupOf": source, "backupAt": to_iso(at)})
+    payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
     seen = shown_digest(prompt, payload)
-    command = c.OpenRequest(None, transaction.next_request_key(), "attention", None, prompt, payload, seen)
-    return transaction.try_apply(key, command)
+    transaction.apply(
+        key, c.OpenRequest(None, transaction.next_request_key(), "attention", None, prompt, payload, seen)
+    )

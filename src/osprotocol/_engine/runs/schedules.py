@@ -20,6 +20,7 @@ from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedu
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
 from osprotocol._store.reader import Rows
+from osprotocol._store.restore import Period, hold_tick, restored_period
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting, NewSchedule
@@ -47,7 +48,8 @@ def start_due(
     stored = [Schedule._make(row) for name in names for row in transaction.rows("find_schedule", name)]
     _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
     staged = _staged(transaction)
-    advanced = [_advance(transaction, starts, errors, one, staged.get(one.name, [])) for one in stored]
+    period = restored_period(transaction)
+    advanced = [_advance(transaction, starts, errors, one, staged.get(one.name, []), period) for one in stored]
     transaction.change_many("put_schedule", (new.row for old, new in zip(stored, advanced, strict=True) if new != old))
     due_times = (later, *(one.next_at for one in advanced))
     return min((at for at in due_times if at is not None and at > transaction.now), default=None)
@@ -83,7 +85,12 @@ def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
 
 
 def _advance(
-    transaction: Transaction, starts: StartCommands, errors: ErrorLog, schedule: Schedule, staged: list[RunState]
+    transaction: Transaction,
+    starts: StartCommands,
+    errors: ErrorLog,
+    schedule: Schedule,
+    staged: list[RunState],
+    period: Period | None,
 ) -> Schedule:
     """Return the schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
     try:
@@ -94,7 +101,7 @@ def _advance(
     if tick is None:
         return schedule
     try:
-        schedule = _start(transaction, starts, schedule._replace(error=None), tick, staged)
+        schedule = _start(transaction, starts, schedule._replace(error=None), tick, staged, period)
     except transaction.failures:
         raise
     except Exception as error:  # noqa: BLE001 - the key of a limit is computed by the user's code
@@ -119,7 +126,12 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
 
 
 def _start(
-    transaction: Transaction, starts: StartCommands, schedule: Schedule, tick: int, staged: list[RunState]
+    transaction: Transaction,
+    starts: StartCommands,
+    schedule: Schedule,
+    tick: int,
+    staged: list[RunState],
+    period: Period | None,
 ) -> Schedule:
     """Start the run of a tick, unless it already had one or the overlap policy skips it."""
     start = _command(starts, schedule, tick)
@@ -133,7 +145,7 @@ def _start(
             for key, _, seed in _unfinished(transaction, schedule.name, staged):
                 if seed == schedule.run:
                     transaction.try_apply(key, cancel)
-        transaction.apply(None, start)
+        hold_tick(transaction, transaction.apply(None, start).state.key, tick, period)
     return schedule._replace(run=start.id, skipped_in_a_row=0)
 
 
@@ -241,7 +253,7 @@ def backfill(
         raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", _limits.BACKFILLED_RUNS)
     transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
-    ids, staged = [], _staged(transaction).get(name, [])
+    ids, staged, period = [], _staged(transaction).get(name, []), restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
     for tick in ticks:
         command = _command(starts, schedule, tick)
@@ -249,7 +261,8 @@ def backfill(
             if tick in deleted:
                 continue
             command = command._replace(policy=with_starters(command.policy, (starter,)), expires_at=None)
-            transaction.apply(None, _queued(schedule, command))
+            key = transaction.apply(None, _queued(schedule, command)).state.key
+            hold_tick(transaction, key, tick, period if period and tick > period["at"] else None)
         ids.append(command.id)
     if len(ids) < len(ticks):
         _log.warning("backfill of schedule %s left out %d times whose runs were deleted", name, len(ticks) - len(ids))

@@ -404,9 +404,19 @@ INSERT INTO settings (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SE
 -- name: forget_setting
 DELETE FROM settings WHERE name = ?;
 
+-- name: find_two_settings
+SELECT name, value FROM settings WHERE name IN (?, ?);
+
 -- name: under_way
-SELECT key FROM runs WHERE key > ? AND created_at <= ? AND ended_at IS NULL AND cancel = 'none'
-AND (ready_at IS NOT NULL OR due_at <= ?) ORDER BY key LIMIT ?;
+SELECT key FROM runs WHERE key > ? AND created_at <= ? AND ended_at IS NULL ORDER BY key LIMIT ?;
+
+-- name: newest_unfinished
+SELECT max(updated_at) FROM runs WHERE ended_at IS NULL;
+
+-- name: warn_of_restore
+UPDATE requests SET message = CAST(?1 AS TEXT) || coalesce(' ' || message, ''), auto_approve = 0,
+expires_at = CASE WHEN auto_approve = 0 THEN expires_at END
+WHERE status = 'open' AND topic IS NULL AND coalesce(message, '') NOT LIKE ?2 AND opened_at <= ?3;
 
 -- name: unfinished_runs
 SELECT key, id, workflow FROM runs WHERE ended_at IS NULL AND key > ?1 AND (CAST(?2 AS TEXT) IS NULL OR workflow = ?2)

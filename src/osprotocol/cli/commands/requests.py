@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from osprotocol._lifecycle.holds import meant_by
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
 from osprotocol._text.request_search import has_words
@@ -168,7 +169,7 @@ async def respond(
     """
     async with session.connect() as client:
         execution, found = await find(client, request)
-        target = found or only_open(execution, ("input", "attention"))
+        target = found or only_open(execution, ("input", "attention"), value)
         answer = await _read_answer(session, target, value)
         others = await _with_same_mismatch(client, target) if alike else []
         await _write_receipt(session, client, await execution.respond(answer, request_id=target.id, by=by, seen=seen))
@@ -192,9 +193,12 @@ def _mismatch_of(request: Request) -> tuple[object, ...] | None:
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
 
-def only_open(execution: Execution[Any], kinds: tuple[str, ...]) -> Request:
+def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
     """Return the run's only open request of these kinds. Raise if there is none, or more than one."""
     matching = [request for request in execution.requests if request.kind in kinds]
+    if "attention" in kinds:
+        meant = meant_by(answer, {one.id: one.payload for one in matching})
+        matching = [one for one in matching if one.id in meant]
     if not matching:
         raise RequestNotFoundError(execution.id, "", kinds[0])
     if len(matching) > 1:

@@ -14,6 +14,7 @@ from osprotocol._client import responder as _responder
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import identity
+from osprotocol._lifecycle.holds import meant_by
 from osprotocol._lifecycle.request_checks import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.schema import as_shown, problems_of
 from osprotocol._lifecycle.votes import check_not_decided
@@ -151,13 +152,13 @@ async def _answered(here: ScopedState, call: Call[Any], request_id: str, act: Ac
 
 
 async def _answered_on_run(
-    here: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act
+    here: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act, value: object = None
 ) -> Response:
     """As `_answered`, for the only open request of these kinds of a run."""
     run_id = (await here.engine.get(run_id)).run_id
 
     async def answer() -> Response:
-        return reply(await act(await _only_open(here, run_id, kinds)))
+        return reply(await act(await _only_open(here, run_id, kinds, value)))
 
     async def again(_: str | None) -> Response:
         own = [
@@ -179,7 +180,7 @@ async def _asked(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list
     return [request async for request in found if request.kind in kinds]
 
 
-async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> Request:
+async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
     """The only open request of these kinds of a run.
 
     Raises:
@@ -189,6 +190,9 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> 
     """
     asked = await _asked(here, run_id, kinds)
     found = [request for request in asked if request.status == "open"]
+    if "attention" in kinds:
+        meant = meant_by(value, {one.id: one.payload for one in found})
+        found = [one for one in found if one.id in meant]
     if len(found) > 1:
         raise e.AmbiguousRequestError(run_id, "", kinds[0], tuple(request.id for request in found))
     if found:
@@ -250,7 +254,7 @@ async def reject_run(run_id: str, here: Here, who: Answerer, call: Rejecting) ->
 async def respond_to_run(run_id: str, here: Here, who: Responder, call: Answered) -> Response:
     """Answer the only open input or attention request of a run."""
     return await _answered_on_run(
-        here, call, run_id, ("input", "attention"), lambda request: respond(here, request, call.body)
+        here, call, run_id, ("input", "attention"), lambda request: respond(here, request, call.body), call.body.value
     )
 
 
