@@ -14,6 +14,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import CorruptDatabaseError, StoreError
+from tests.processes.waiting import until
 from tests.store.stores import sqlite_of
 
 
@@ -165,12 +166,15 @@ async def test_other_runs_go_on_beside_a_damaged_one(tmp_path: Path) -> None:
 
 
 async def test_a_run_with_a_damaged_journal_can_be_cancelled(tmp_path: Path) -> None:
-    """A cancel ends a damaged run without its cleanup, which nobody could execute."""
+    """It first says that nobody can execute its cleanup."""
     run_id = await _parked_run(tmp_path / "runs.db")
     _damage(tmp_path / "runs.db")
     async with connect(tmp_path / "runs.db", durability="off") as client:
         execution = await client.get(run_id)
         await execution.cancel("broken")
+        await until(lambda: execution.requests)
+        assert "--force" in execution.requests[0].prompt
+        await execution.cancel(graceful=False)
         assert await execution.wait() is RunStatus.CANCELLED
         assert await (await client.create_run(counting, 1).start()).result == 2
 

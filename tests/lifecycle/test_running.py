@@ -138,10 +138,11 @@ def test_cancelling_at_once_needs_no_judge() -> None:
     assert (story.state.status, story.state.cancel_reason) == (RunStatus.CANCELLED, "now")
 
 
-def test_a_cancel_in_the_retry_delay_ends_the_run_at_once() -> None:
-    """None of its code runs between two attempts, so there is no cleanup."""
+def test_a_cancel_in_the_retry_delay_begins_no_further_attempt() -> None:
+    """Its cleanup is part of the last one."""
     story = SITUATIONS["waiting to retry"]()
-    assert story.do(c.Cancel("ann")).reply == "cancelled"
+    assert story.do(c.Cancel("ann")).reply == "cancelling"
+    assert story.claim().state.attempt == 1
 
 
 def test_the_end_of_a_run_closes_its_requests_and_cancels_its_children() -> None:
@@ -326,7 +327,7 @@ def test_answering_retry_clears_the_deaths() -> None:
     assert (story.state.deaths, story.state.ready_at) == (0, story.state.created_at - 1)
 
 
-def test_a_poison_run_that_is_being_cancelled_ends() -> None:
+def test_a_poison_run_that_is_being_cancelled_asks() -> None:
     """Its cleanup is what kills the workers."""
     story = Story().claim()
     story.do(c.Cancel("ann"))
@@ -334,7 +335,7 @@ def test_a_poison_run_that_is_being_cancelled_ends() -> None:
         story.die()
         story.claim()
     story.die()
-    assert story.state.status is RunStatus.CANCELLED
+    assert (story.state.cancel, story.request.kind, story.state.ready_at) == ("cancelling", "attention", None)
 
 
 def test_a_death_that_was_not_executing_does_not_count() -> None:

@@ -84,7 +84,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"data": {"format": 2}},
         ),
         "run.draining": Sample(
-            "The run begins or ends a wait for a thread or a child run that was stopped.",
+            "The run begins or ends a wait for a thread or a child run that was stopped, or for a free thread.",
             {"step": "the step whose thread keeps the run's slot under a limit, or null"},
             {"data": {"step": "sync_account"}},
         ),
@@ -179,6 +179,11 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             _KEY | _TITLE,
             {"key": "1", "name": "charge"},
         ),
+        "step.postponed": Sample(
+            "The step did not begin after its `step.started`, because its run was held or stopped.",
+            _KEY | _TITLE,
+            {"key": "1", "name": "charge"},
+        ),
         "step.spent": Sample(
             "A try of a step has ended that called `current_step().spend`.",
             _SPENT,
@@ -255,6 +260,11 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             "The child run is `awaiting`. `name` is its position in the code of its parent.",
             _CHILD,
             {"status": "awaiting", "name": "4", "data": {"runId": CHILD}},
+        ),
+        "child.held": Sample(
+            "The child run is cancelling, and its cleanup needs attention.",
+            _CHILD,
+            {"name": "4", "data": {"runId": CHILD}},
         ),
         "child.moving": Sample(
             "The child run is no longer `awaiting`.",

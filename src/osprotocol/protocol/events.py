@@ -23,7 +23,7 @@ EventType = Literal[
     "run.joined", "run.format-raised", "run.draining", "run.delay-skipped",
     "step.started", "step.postponed", "step.retrying", "step.completed", "step.failed", "step.spent", "steps.running",
     "attempt.late-result", "sleep.started", "sleep.completed", "value.recorded",
-    "child.started", "child.moving", "child.waiting", "child.spent", "child.ended", "child.completed",
+    "child.started", "child.moving", "child.waiting", "child.held", "child.spent", "child.ended", "child.completed",
     "request.opened", "request.changed", "request.voted", "request.delegated", "request.escalated", "request.closed",
     "request.reopened", "request.completed",
     "record.accepted", "patch.taken", "callback.error", "state.published", "call.answered",

@@ -238,37 +238,22 @@ async def a_patch_that_cannot_agree_stops_the_run(h):
 
 
 @scenario(5, CRASH)
-async def a_cancel_accounts_for_an_open_wait(h):
-    """A run whose open wait was wrapped in a race still runs its cleanup when it is cancelled."""
+async def a_cancel_does_not_account_for_an_open_wait(h):
+    """A cancelled run asks if new code has not reached its open wait: the cancel would miss the cleanup around it."""
 
     async def before(ctx):
-        await ctx.wait_for_message("payment")
-
-    async def after(ctx):
         try:
-            await ctx.first(ctx.wait_for_message("payment"), ctx.sleep(60))
+            await ctx.wait_for_message("payment")
         finally:
             await ctx.step(h.note, "release")
 
-    execution = await _deployed(h, before, after)
-    await execution.cancel()
-    assert (await h.status(execution), h.ledger) == ("cancelled", ["release"])
-
-
-@scenario(5, CRASH)
-async def a_cancel_says_that_a_mismatch_has_prevented_the_cleanup(h):
-    """A run whose code does not match its journal ends at once when it is cancelled, with a warning."""
-
-    async def before(ctx):
-        await ctx.sleep(60)
-
     async def after(ctx):
-        await ctx.step(h.note, "other")
+        await ctx.map(h.note, "ab")
+        await before(ctx)
 
     execution = await _deployed(h, before, after)
     await execution.cancel()
-    assert await h.status(execution) == "cancelled"
-    assert any("the cleanup was skipped" in line for line in await h.log(execution))
+    assert (await _asks(h, execution), h.ledger) == (["attention"], [])
 
 
 @scenario(2, CRASH)

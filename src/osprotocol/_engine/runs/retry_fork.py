@@ -12,7 +12,18 @@ from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, STOPPED_TURN, Replay, read_journal
+from osprotocol._runtime.replay import (
+    ACCEPTED,
+    CANCEL,
+    KEY,
+    LATE,
+    PATCH,
+    POSTPONED,
+    RUN,
+    STOPPED_TURN,
+    Replay,
+    read_journal,
+)
 from osprotocol._store import messages
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Transaction
@@ -203,7 +214,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
     before = _without_cancelled_children(events[:delivered])
-    replay = read_journal([*before, *(event for event in events[delivered:] if event.type == LATE)])
+    replay = read_journal([*before, *(event for event in events[delivered:] if event.type in (LATE, POSTPONED))])
     details = (decode(state.error) or {}).get("details") or {}
     if "position" in details:
         replay.set_aside(*replay.after_failure((details["position"], *details.get("others", ()))))

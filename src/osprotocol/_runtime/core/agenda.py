@@ -171,7 +171,7 @@ class Agenda:
     def deliver_next(self) -> bool:
         """Record and queue the next outcomes, and return whether there were any. All branches are suspended."""
         attempt, has_moved = self._attempt, False
-        if attempt.hold and not self._steps:
+        if attempt.is_held and not self._steps:
             return False  # a step's outcome must be recorded even then, after all that preceded it
         left = _BATCH_SIZE
         while not attempt.pending_lookups and (item := self._next()) is not None:

@@ -38,12 +38,7 @@ from osprotocol._runtime.replay import ANSWERS, CANCEL, CLEANUP, TIMER_SHIFTS, R
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 from osprotocol._tasks import start_task
-from osprotocol.errors import (
-    CorruptDatabaseError,
-    StoreError,
-    UsageError,
-    WrongTaskError,
-)
+from osprotocol.errors import CorruptDatabaseError, StoreError, UsageError, WrongTaskError
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.child_outcomes import ChildOutcomes
@@ -415,6 +410,11 @@ class Attempt:
                 return False
         replay.cursor += 1
         return True
+
+    @property
+    def is_held(self) -> bool:
+        """Whether it has a `hold`."""
+        return self.hold is not None
 
     def update_hold(self, *, stop: bool = False) -> None:
         """Apply a change of `is_paused`; with `stop`, park the run as soon as its running steps have ended."""

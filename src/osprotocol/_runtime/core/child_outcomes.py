@@ -12,6 +12,7 @@ from osprotocol._runtime.core.lookups import look_up
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._values.json import encode
 from osprotocol._values.large import with_last_field
+from osprotocol.protocol.run import RunStatus
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
@@ -65,6 +66,11 @@ def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], 
 def read_outcomes(run_ids: Sequence[str], reader: Reader) -> dict[str, str]:
     """Return the JSON of each run's outcome by run id, omitting runs that have not ended."""
     return {state.id: outcome_of(state, result, error) for state, result, error in reader.ended_among(run_ids)}
+
+
+def lost_outcome(run_id: str) -> str:
+    """Return the outcome that a child run which lost a `ctx.first` will have."""
+    return outcome_of(RunState(id=run_id, status=RunStatus.CANCELLED, cancel_reason=WITHDRAWN), None, None)
 
 
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:

@@ -58,7 +58,8 @@ def has_concurrency_limit(attempt: Attempt) -> bool:
     return False
 
 
-def _cleanup_us(attempt: Attempt) -> int:
+def cleanup_us(attempt: Attempt) -> int:
+    """Return the time that a run has for its cleanup."""
     return parse_policy(attempt.state.policy).graceful_timeout_ms * US_PER_MS
 
 
@@ -67,7 +68,7 @@ def add_thread(attempt: Attempt, position: str, step: str, ended: asyncio.Future
     if has_concurrency_limit(attempt):
         straggler = Straggler(position, step, is_thread=True, keeps_slot=True)
     else:
-        time_us = _cleanup_us(attempt)
+        time_us = cleanup_us(attempt)
         straggler = Straggler(position, f"step {step}", attempt.worker.clock.now() + time_us, is_thread=True)
         # A virtual clock stands still while the attempt is busy.
         timer = attempt.loop.call_later(time_us / US_PER_S, _give_up, attempt, straggler)
@@ -84,7 +85,7 @@ def add_child(attempt: Attempt, position: str, name: str) -> None:
     if attempt.state.children_moving + attempt.state.children_waiting == 0 or position in attempt.replay.answered:
         return
     since = attempt.replay.cancelled_at or attempt.worker.clock.now()
-    straggler = Straggler(position, f"child run {name}", since + _cleanup_us(attempt))
+    straggler = Straggler(position, f"child run {name}", since + cleanup_us(attempt))
     attempt.stragglers[straggler] = None
     attempt.answers[position] = lambda _: remove(attempt, straggler)
 

@@ -20,7 +20,7 @@ from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.child_outcomes import WITHDRAWN, outcome_of, read_outcomes, request_outcome
+from osprotocol._runtime.core.child_outcomes import WITHDRAWN, lost_outcome, outcome_of, read_outcomes, request_outcome
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
@@ -120,6 +120,16 @@ class _ChildCall(RunCall):
             self.finish(outcome_of(change.state, change.events[-1].value, None))
         else:
             request_outcome(self.attempt, self.id, self.finish)
+            self._limit_wait()
+
+    def _limit_wait(self) -> None:
+        """Let a race wait only for the cleanup time if its loser's cleanup needs attention, which may take days."""
+        attempt = self.attempt
+        held = next((one for one in attempt.replay.held_children if self.id in (one.value or "")), None)
+        if held is not None and self.position in attempt.answers and self.branch.has_lost:
+            entry = self.entry("child.completed", lost_outcome(self.id))
+            until = held.at + stragglers.cleanup_us(attempt)
+            attempt.agenda.add_timer(until, attempt.state.paused_us, held.number, self.branch, self.wait, entry)
 
     def finish(self, outcome: str | None) -> None:
         """Deliver the outcome, if there is one and the code still waits for it."""
@@ -156,6 +166,7 @@ class _ChildCall(RunCall):
                 transaction.apply(child.key, cancel)
 
         attempt.out.transact(begin, lambda operation: None)
+        self._limit_wait()
 
     def use_previous_outcome(self, run_id: str, error: InvalidTransitionError) -> None:
         """Use the outcome of the previous child run, because that run cannot be continued."""
@@ -281,7 +292,7 @@ async def run_child(
         raise
     finally:
         attempt.draining.pop(position, None)
-    return _outcome(child, outcome, recorded)
+    return _outcome(child, outcome or lost_outcome(child.id), recorded)
 
 
 async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
