@@ -24,7 +24,7 @@ _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
 _AT_ONCE = 100
-_CALLS_OF_A_RUN, _CALLS_OF_A_STEP, _CALLS_OF_A_VOTE = 310, 120, 744
+_CALLS_OF_A_RUN, _CALLS_OF_A_STEP, _CALLS_OF_A_VOTE = 309, 120, 744
 """Of Python functions in all threads, those of asyncio and pydantic included."""
 _OBJECTS = 60
 """Measured: 53."""

@@ -1,10 +1,13 @@
 """Pauses of queues and workflows: the queue of a start, warm runs, warnings and the audit log."""
 
 import asyncio
+from unittest import mock
 
 import pytest
 
-from osprotocol import Context, connect, step, task, testing, workflow
+from osprotocol import Context, Limit, connect, step, task, testing, workflow
+from osprotocol._store import transaction
+from osprotocol._store.pauses import store_pause
 from osprotocol.errors import InvalidNameError
 from tests.patience import PATIENCE_S
 from tests.services.opening import services_of
@@ -52,6 +55,31 @@ async def test_a_long_run_is_held_too():
         assert "is paused" in (await run.refresh()).snapshot.stuck
         await client.resume_workflow(long)
         assert await run.result == 42
+
+
+async def _loads_behind(backlog):
+    newsletter, reset = (mail.with_options(queue=name, limit=Limit(1)) for name in ("bulk", "urgent"))
+    async with testing.connect() as client:
+        await client.pause_queue("bulk")
+        for _ in range(backlog):
+            await newsletter.start()
+        with mock.patch.object(transaction, "run_of_row", wraps=transaction.run_of_row) as loads:
+            await (await reset.start()).result
+        return loads.call_count
+
+
+async def test_a_run_passes_a_paused_backlog_without_loading_it():
+    assert await _loads_behind(250) == await _loads_behind(10)
+
+
+async def test_a_worker_finishes_a_resume_that_has_admitted_no_run(tmp_path):
+    """As after a crash, or a resume by an older release."""
+    async with testing.connect(path=tmp_path / "runs.db", worker=False) as client:
+        await client.pause_workflow(mail)
+        run = await mail.with_options(limit=Limit(1)).start()
+        await client._engine.writer.execute(lambda one: store_pause(one, "workflow", mail.name, False, None, "a", None))
+    async with testing.connect(path=tmp_path / "runs.db") as client:
+        assert await (await client.get(run.id)).result == "sent"
 
 
 async def test_only_changes_are_audited():

@@ -123,7 +123,8 @@ class Automation(RuleBasedStateMachine):
             is_later = run.start_at and run.start_at > self.h.now() and str(run.start_at) == run.labels.get("due")
             status = "delayed" if is_later else "queued"
         received, at = self.program.seen[run.id] if status in ("running", "completed") else (None, None)
-        return Seen(self._names[run.id], status, run.stuck is not None, received, at and _seconds(at))
+        is_stuck = run.stuck is not None and " is paused;" not in run.stuck  # the model knows only deadlocks
+        return Seen(self._names[run.id], status, is_stuck, received, at and _seconds(at))
 
     def _check(self, allowed: Callable[[], list[World]], answers: list[str] | None = None) -> None:
         """Keep the worlds that look like the engine. If the model cannot tell, the rest of the example is skipped."""

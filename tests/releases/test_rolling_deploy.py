@@ -248,6 +248,21 @@ async def test_of_two_stopped_runs_its_code_tries_only_the_one_that_it_can_read(
         assert [one.kind for one in (await client.get(modern.id)).requests] == ["attention"]
 
 
+@OF_AN_OLDER_FORMAT
+async def test_it_does_not_end_a_run_whose_cleanup_asks(old):
+    run = await parked(old, flows.edited, False)
+    async with only_new(old, "code") as client:
+        await (run := await client.get(run.id)).cancel()
+        await asked(run)
+    async with only_old(old):
+        assert old.do("cancel", run.id) is None
+        assert await (await flows.plain.start(False)).result != __version__
+    async with only_new(old) as client:
+        run = await client.get(run.id)
+        await run.respond("retry")
+        assert "cancel.delivered" in [event.type async for event in run.events()]
+
+
 @pytest.mark.parametrize("old", ["762eaf45"], indirect=True)
 async def test_a_backup_and_a_move_keep_the_format(old, server, tmp_path):
     run, path = await parked(old, flows.modern, "message"), str(tmp_path / "copy.db")

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from osprotocol import Context, Limit, testing, workflow
+from osprotocol import ApprovalConfig, Context, Limit, testing, workflow
 from osprotocol._sqlite.replay_check import check_replays
 from osprotocol.testing.clock import START, VirtualClock
 
@@ -38,7 +38,8 @@ async def basket(ctx: Context) -> None:
 
 @workflow(name="held.release")
 async def release(ctx: Context) -> None:
-    approval = await ctx.wait_for_approval("Ship?", timeout=60, auto_approve_on_timeout=True)
+    config = ApprovalConfig(timeout_ms=60_000, auto_approve_on_timeout=True)
+    approval = await ctx.wait_for_approval("Ship?", config=config)
     await ctx.step(act, approval.outcome)
 
 
@@ -90,6 +91,17 @@ async def test_only_the_released_run_of_a_line_continues(original, restored):
         await (await client.get(runs[0].id)).cancel()
         await (await client.get(runs[2].id)).respond("retry")
     assert effects == ["c"]
+
+
+async def test_a_delayed_run_keeps_its_start_when_it_is_released(original, restored):
+    async with original():
+        await payout.with_options(start_at=86_400).start("later")
+    async with restored() as client:
+        await release_all(client)
+        await client.clock.advance(600)
+        assert effects == []
+        await client.clock.advance(86_400)
+    assert effects == ["later"]
 
 
 async def test_a_cleanup_waits_for_its_release(original, restored):

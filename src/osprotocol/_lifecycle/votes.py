@@ -458,7 +458,8 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
         transition.wake(number)
     elif request.kind == "attention":
         transition.set(deaths=0)
-        transition.wake(number)
+        if transition.state.attempt:  # a pending run keeps waiting for its start
+            transition.wake(number)
     elif request.on_reject == "cancel" and (status == "rejected" or (status == "expired" and not request.auto_approve)):
         reason = data.get("reason") or f"a gate was {status}"
         completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))

@@ -11,6 +11,7 @@ from osprotocol._engine.views.events import shown_event, waiting_below
 from osprotocol._engine.views.holds import describe_held_slots, describe_queue_pause
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._lifecycle.formats import FIRST_FORMAT
+from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.versions import Peer, jammed_in
@@ -172,13 +173,12 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
             if jam := jammed_in(peer.accepts).get(state.id):
                 return jam
-    if admission.is_queued(state) and (
-        why := describe_queue_pause(reader, state) or describe_held_slots(reader, state)
-    ):
-        return why
     if state.ready_at is None:
-        cycle = deadlocks.blocking_cycle(reader, state)
-        return deadlocks.describe_cycle(cycle) if cycle else None
+        if cycle := deadlocks.blocking_cycle(reader, state):
+            return deadlocks.describe_cycle(cycle)
+        if not admission.is_queued(state) or hold_on(state):
+            return None
+        return describe_queue_pause(reader, state) or describe_held_slots(reader, state)
     if pause := describe_queue_pause(reader, state):
         return pause
     if has_worker(reader, state):
