@@ -59,6 +59,16 @@ async def test_a_decision_has_question_payloads_and_every_vote() -> None:
         assert decision["votes"][-1]["digest"] == decision["digest"]
 
 
+async def test_a_vote_that_the_run_did_not_use_is_not_counted() -> None:
+    async with world() as it:
+        run = await asked(it)
+        await run.pause()
+        await run.approve(by="ann")
+        await run.cancel(graceful=False)
+        [decision] = await exported(it)
+        assert [one["counted"] for one in decision["votes"]] == [False]
+
+
 async def test_an_approval_by_timeout_and_an_open_request_with_a_vote_are_exported() -> None:
     """One that nobody has touched is not."""
     async with world() as it:

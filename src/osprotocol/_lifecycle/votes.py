@@ -461,7 +461,7 @@ def close(transition: Transition, request: RequestState, status: str, data: dict
         if transition.state.attempt:  # a pending run keeps waiting for its start
             transition.wake(number)
     elif request.on_reject == "cancel" and (status == "rejected" or (status == "expired" and not request.auto_approve)):
-        reason = data.get("reason") or f"a gate was {status}"
+        reason = data.get("reason") or ("a gate expired" if status == "expired" else "a gate was rejected")
         completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
         transition.reply = request
     elif transition.state.pause_at is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal, NamedTuple
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import START_STEP, Event
@@ -17,6 +17,13 @@ _CALLS = ("step", "child")
 """Kinds of records that are reusable at any position."""
 _OLD = -1
 """The size of a digest without a `MARK`."""
+
+
+class Previous(NamedTuple):
+    """The child run that a new one continues, and how. Only a ``retry`` keeps its decisions."""
+
+    run_id: str
+    how: Literal["retry", "again", "fork"]
 
 
 @dataclass(slots=True)

@@ -10,6 +10,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._store import decisions
 from osprotocol._store.message_scope import Scope, prefetch_scopes, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
@@ -18,6 +19,7 @@ from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.large import expanded, needs_loading
 from osprotocol.engine import Acting, Message
 from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
+from osprotocol.protocol.run import RunStatus
 
 _NAMES_LOGGED = 10
 _EVENTS_BACK = 200
@@ -201,7 +203,7 @@ def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[
 
 
 def log_unread(transaction: Transaction) -> None:
-    """Add a warning to the log of each run that ends in this transaction with unread messages."""
+    """Add a warning to the log of each run that ends in this transaction with unread messages or answers."""
     ended = {
         one.state.key: one.state
         for one in transaction.altered
@@ -209,6 +211,13 @@ def log_unread(transaction: Transaction) -> None:
     }
     if not ended:
         return
+    cut_short = []  # any other run has read or withdrawn all of its requests
+    for key in ended:
+        state = ended[key]
+        if state.attempt and (state.status is not RunStatus.COMPLETED or state.attempt > 1 or state.chapter > 1):
+            cut_short.append(state)
+    if cut_short:
+        decisions.note_unread(transaction, cut_short)
     keys = transaction.rare_keys("runs_with_messages", encode(list(ended)))
     if len(keys) > 1:
         with transaction.isolated("cannot count unread messages"):

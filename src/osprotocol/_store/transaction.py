@@ -556,6 +556,10 @@ class Transaction(ABC):
         """Add a line to a run's log."""
         self._logs.append(row)
 
+    def annotate(self, request: RequestState, message: str | None) -> None:
+        """Set the message of a closed request. It is written with an event or a line of the log."""
+        self._staged_requests.append(request._replace(message=message))
+
     def run(self, operation: Operation) -> None:
         """Run an operation. A rejected one gets its `error`, and leaves nothing behind."""
         operation.error = operation.result = None  # it may have been tried before

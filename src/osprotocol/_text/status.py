@@ -168,6 +168,12 @@ def missing_voters(request: Request) -> str:
     return names if len(left) <= needed else f"{needed} of {names}"
 
 
+def note_of(request: Request) -> str:
+    """Return the message of a request, after what kind of message it is."""
+    is_reopened = request.status == "open" and request.revision > 1
+    return f"{'The last answer was rejected' if is_reopened else 'Note'}: {request.message}"
+
+
 def expiry_verdict(auto_approve: bool) -> str:
     """Return what becomes of an approval that expires."""
     return "approved automatically" if auto_approve else "rejected"

@@ -17,7 +17,7 @@ class DecisionVote(Wire):
         revision: the version of the request that it was for.
         digest: SHA-256 of the question and the payload of that version.
         changes: what the person changed in the payload, each with ``field``, ``from`` and ``to``.
-        counted: false if the request changed afterwards, so that the vote is no part of the decision.
+        counted: false if the request changed afterwards, or the run did not use its decision.
         record: number of its record in the audit log.
     """
 

@@ -100,7 +100,7 @@ class Request(Wire):
         responses: the recorded answers. Votes for an earlier version of the payload are not included.
         answer: the answer to an input. After a rejected answer, the rejected value.
         large: set if the answer is over 64 KiB. Over 1 MiB, `answer` is only a preview.
-        message: why the last answer was rejected.
+        message: why the last answer was rejected or not used, or what to know before you answer.
         gate: whether the request was added to the run from outside, rather than by its code.
         damaged: a description of the damage if the stored record is damaged, else None.
     """

@@ -60,6 +60,7 @@ _FILES = (
     "failures",
     "people",
     "deciding",
+    "deciding_once",
     "four_eyes",
     "reassigning",
     "edits",

@@ -337,3 +337,55 @@ async def start_or_join_then_call_loses_nothing(h):
 
     flow, notes = h.define(collect, options=RunOptions(limit=Limit(1, when_full="join"))), list("abcdefghi")
     assert await asyncio.gather(*map(deliver, notes)) == sorted(h.ledger) == notes
+
+
+async def _call_across_chapters(h):
+    """Return a strict run and its call, whose step ends after another branch has called `continue_with`."""
+    latch = Latch()
+
+    async def shop(ctx, items: list[str]):
+        async def serve():
+            call = await ctx.wait_for_call("add", str)
+            items.append(await ctx.step(latch.step, call.value))
+            call.reply()
+
+        async def roll_over():
+            call = await ctx.wait_for_call("midnight")
+            try:
+                await ctx.continue_with(items)
+            finally:
+                call.reply("rolled")
+                await ctx.wait_for_message("go")
+
+        await ctx.gather(serve(), roll_over())
+
+    execution = await h.start(h.define(shop, strict=True), [])
+    call = _call(execution, "add", "tea", id="first")
+    await latch.reached.wait()
+    assert await _call(execution, "midnight") == "rolled"
+    latch.opened.set()
+    return execution, call
+
+
+@scenario(8)
+async def a_reply_after_continue_with_is_withheld(h):
+    """After `continue_with`, the caller of another branch gets ``ended``, and so does a repetition of its call."""
+    execution, call = await _call_across_chapters(h)
+    assert await _failure(call) == ("ended", True)
+    await execution.send("go")
+    await h.settle()
+    assert await _failure(_call(execution, "add", "tea", id="first")) == ("ended", True)
+    assert (await h.types(execution)).count("step.completed") == 1
+
+
+@scenario(8, CRASH)
+async def a_result_after_continue_with_gets_one_warning(h):
+    """A result that another branch receives after `continue_with` gets one warning, also if strict and replayed."""
+    execution, call = await _call_across_chapters(h)
+    await _failure(call)
+    await h.restart()
+    execution = await h.again(execution)
+    await execution.send("go")
+    [line] = await h.log(execution)
+    assert "chapter 2 lacks" in line
+    assert "run.continued" in await h.types(execution)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from osprotocol._engine.runs.request_files import payload_to_copy
 from osprotocol._lifecycle import commands as c
@@ -12,14 +12,20 @@ from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay import Replay, read_journal
+from osprotocol._store import decisions
 from osprotocol._store.directory import eligibility_of
-from osprotocol._store.transaction import Transaction
-from osprotocol._values.json import decode
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.reader import last_successor
+from osprotocol._store.transaction import LogRow, Transaction, run_of_row
+from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
+from osprotocol.errors import InvalidTransitionError
+from osprotocol.protocol.run import RunStatus
 
 Judge = Callable[[RequestState], bool]
 """Returns whether the person who creates a run could have decided an inherited request alone."""
+_MOST_WARNINGS = 20
 
 
 def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
@@ -41,22 +47,109 @@ def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
 
 
 def deny_all(request: RequestState) -> bool:
-    """Return False: the judge for a run whose creator could answer no request."""
-    return False
+    """The judge for a run whose creator could answer no request. A message is no decision."""
+    return request.kind == "message"
 
 
-def drop_decisions(transaction: Transaction, kept: Replay, judge: Judge) -> None:
-    """Drop the decisions that the creator of the new run could not have made alone.
+class Review:
+    """Reviews the decisions, in a run and its descendants, that a fork or a repeated retry would rest on.
 
-    One vote authorizes one payment: otherwise anyone could make more by forking after it. The operations after the
-    request stay reusable, so a new approval repeats none of them.
+    One vote authorizes one payment: otherwise anyone could make more by forking after it.
+
+    Attributes:
+        repeats_children: it has marked a child run to be repeated, which workers of 0.3.0 would adopt.
     """
-    for one in list(kept.reusable):
-        if one.kind == "request" and not _is_inherited(transaction, one, judge):
-            kept.reusable.take(one.position, one.kind, one.name, one.digest)
-    requests = [position for position, one in kept.recorded.items() if one.kind == "request"]
-    dropped = {position for position in requests if not _is_inherited(transaction, kept.recorded[position], judge)}
-    kept.set_aside([*dropped], [position for position in behind(kept.recorded, dropped) if position not in dropped])
+
+    def __init__(self, transaction: Transaction, judge: Judge) -> None:
+        self._transaction, self._judge = transaction, judge
+        self._warnings: dict[str, None] = {}
+        self.repeats_children = False
+
+    def drop_decisions(self, source: RunState, kept: Replay) -> None:
+        """Drop the decisions that the creator of the new run could not have made alone.
+
+        The operations after them stay reusable, so a new approval repeats none of them.
+
+        Raises:
+            InvalidTransitionError: a child run in which people voted was deleted.
+        """
+        dropped = set()
+        for one in self._records_of(source, kept):
+            if not self._must_ask(one):
+                continue
+            if kept.recorded.get(one.position) is one:
+                dropped.add(one.position)
+            elif one.kind == "request":
+                kept.reusable.remove(one)
+            if one.kind == "child":  # in its record, so that it also holds for a retry of the new run
+                data = {"runId": _child_id(one), "repeat": "again" if one.completed is None else "fork"}
+                one.begun = (one.begun or one.last)._replace(type="child.started", value=encode(data))
+                one.completed, self.repeats_children = None, True
+        kept.set_aside(sorted(dropped), [at for at in behind(kept.recorded, dropped) if at not in dropped])
+
+    def has_decisions(self, run: RunState) -> bool:
+        """Return whether the outcome of a run rests on a decision that has to be made again."""
+        records = self._records_of(run, read_journal(self._transaction.journal(run.key)))
+        ended = (one for one in records if one.completed and (one.kind == "child" or one.name in decisions.KINDS))
+        found = [one for one in ended if self._must_ask(one)]  # all of them, for their warnings
+        return bool(found) or any(_gates_to_copy(self._transaction, run, run.event, self._judge))
+
+    def warn(self, key: int) -> None:
+        """Log to a run what cannot be requested again."""
+        for text in list(self._warnings)[:_MOST_WARNINGS]:
+            self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1, None, None))
+
+    def _records_of(self, run: RunState, replay: Replay) -> list[Recorded]:
+        """Return a run's requests and child runs, and note the decisions of its earlier chapters."""
+        transaction = self._transaction
+        if past := [one for one in _of_past_chapters(transaction, run) if _was_passed(one) or one.status == "answered"]:
+            last = max(past, key=lambda one: one.opened_at)
+            what = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
+            more = f" and {len(past) - 1} before it" if len(past) > 1 else ""
+            self._warnings[f"this run rests on {what}{more}: earlier chapters do not ask again"] = None
+        records = [one for one in (*replay.recorded.values(), *replay.reusable) if one.kind in ("request", "child")]
+        ids = ((_child_id(one),) for one in records if one.kind == "child")
+        children = list(map(run_of_row, transaction.prefetch("load_run_by_id", ids)))
+        transaction.preload(one.key for one in children)
+        transaction.prefetch("requests_of_run", ((one.key,) for one in children))
+        transaction.prefetch("events_of_run", ((one.key, one.chapter - 1, ALL_ROWS) for one in children))
+        return records
+
+    def _must_ask(self, one: Recorded) -> bool:
+        if one.kind == "request":
+            return not _is_inherited(self._transaction, one, self._judge)
+        run_id = _child_id(one)
+        if one.completed is None:
+            if (newest := last_successor(self._transaction.find, run_id)) is not None:
+                self.has_decisions(newest)  # for the warnings: it may get more decisions before the code reaches it
+            return True
+        if (child := self._transaction.find(run_id)) is not None:
+            was_stopped = child.status is RunStatus.CANCELLED and child.cancel_by is not None
+            return not was_stopped and self.has_decisions(child)
+        if self._transaction.rows("vote_in_run", run_id):
+            advice = "this child run cannot ask for its approval again; fork from an earlier step"
+            raise InvalidTransitionError(run_id, "fork", "deleted", advice)
+        if run_id:  # otherwise a person gave the result
+            self._warnings[f"child run {one.name} was deleted, so no approval in it is requested again"] = None
+        return False
+
+
+def _child_id(one: Recorded) -> str:
+    return str(decode(one.last.value)["runId"])
+
+
+def _source_of(transaction: Transaction, run: RunState) -> RunState | None:
+    return None if run.origin is None else transaction.find(decode(run.origin)["runId"])
+
+
+def _of_past_chapters(transaction: Transaction, run: RunState | None) -> Iterator[RequestState]:
+    """Yield the approvals and inputs of the chapters that led to a run's current one, and of their child runs."""
+    while run is not None and run.chapter > 1:
+        current = decisions.requests_in(transaction.journal(run.key))
+        own = (one for one in transaction.requests(run.key) if one.position is not None and one.id not in current)
+        yield from (one for one in own if one.kind in decisions.KINDS)
+        yield from map(RequestState._make, transaction.rows("requests_below_past_chapters", run.key))
+        run = _source_of(transaction, run)
 
 
 def _is_inherited(transaction: Transaction, one: Recorded, judge: Judge) -> bool:
@@ -70,22 +163,39 @@ def _is_inherited(transaction: Transaction, one: Recorded, judge: Judge) -> bool
     return (request.kind == "input" and is_for_anybody) or judge(request)
 
 
+def _was_passed(request: RequestState) -> bool:
+    is_approved = request.status == "approved" or (request.status == "expired" and bool(request.auto_approve))
+    return is_approved or (request.status == "rejected" and request.on_reject == "continue")
+
+
+def _gates_to_copy(
+    transaction: Transaction, source: RunState, last: int, judge: Judge | None
+) -> Iterator[RequestState]:
+    run: RunState | None = source
+    while run is not None:
+        for gate in transaction.requests(run.key):
+            if gate.position is not None or gate.kind != "approval":
+                continue
+            if not _was_passed(gate):
+                if run is source:  # an open gate holds copies too
+                    yield gate
+            elif judge and (run is not source or int(gate.id.rpartition("-")[2]) <= last) and not judge(gate):
+                yield gate
+        # A first retry has no copy of the gates that were passed before it.
+        run = _source_of(transaction, run) if judge and last and run.root_of_keys != run.id else None
+
+
 def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, judge: Judge | None) -> None:
     """Copy to the new run the approval gates that the source had by event `last`.
 
     A gate that was passed stays passed, unless `judge` says that this person could not have passed it.
     """
-    for gate in transaction.requests(source.key):
-        is_gate = gate.position is None and gate.kind == "approval"
-        was_passed = gate.status == "approved" or (gate.status == "expired" and gate.auto_approve)
-        was_passed = was_passed or (gate.status == "rejected" and gate.on_reject == "continue")
-        applies = not was_passed or int(gate.id.rpartition("-")[2]) <= last  # an open gate holds copies too
-        if not (is_gate and applies) or (was_passed and (judge is None or judge(gate))):
-            continue
+    for gate in _gates_to_copy(transaction, source, last, judge):
         rules, approvers = parse_rules(gate.rules), decode(gate.approvers)
         if rules.escalated:
             approvers = approvers[: -len(rules.escalate_to)]
-        transaction.apply(
+        decisions.open_approval(
+            transaction,
             key,
             c.OpenRequest(
                 epoch=None,

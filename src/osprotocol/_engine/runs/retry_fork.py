@@ -8,10 +8,11 @@ from typing import NamedTuple
 from osprotocol._engine.runs import admission, chapters, reapproval
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.records import Previous, Recorded
 from osprotocol._runtime.replay import (
     ACCEPTED,
     CANCEL,
@@ -24,7 +25,7 @@ from osprotocol._runtime.replay import (
     Replay,
     read_journal,
 )
-from osprotocol._store import messages
+from osprotocol._store import decisions, messages
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._tracing.contexts import after
@@ -84,8 +85,9 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
         _check_children(transaction, state, kept)
     origin["countsDraws"] = (kept if new.kind == "retry" else read_journal(events)).counts_draws(state)
     judge = reapproval.judge_for(transaction, new.by, new.who) if repeats else None
-    if judge is not None:
-        reapproval.drop_decisions(transaction, kept, judge)
+    review = reapproval.Review(transaction, judge or reapproval.deny_all)
+    if repeats:
+        review.drop_decisions(state, kept)
     is_early = new.kind == "retry" and state.wake_at is not None and state.wake_at > transaction.now
     start = c.Start(
         key=transaction.next_run_key(),
@@ -105,7 +107,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
         limit_source=state.limit_source,
         head_start=state.head_start,
         trace_context=after(state.trace_context),
-        format=state.format,
+        format=_format_after(transaction, state, review),
         queue=state.queue,
         keep_us=state.keep_us,
     )
@@ -116,7 +118,14 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
     _copy_records(transaction, start.key, kept, state.id)
     messages.inherit_consumed(transaction, key, start.key, set(kept.recorded), {one.position for one in kept.reusable})
     reapproval.copy_gates(transaction, state, start.key, last, judge)
+    review.warn(start.key)
     return Change(transaction.state(start.key), started.events)
+
+
+def _format_after(transaction: Transaction, source: RunState, review: reapproval.Review) -> int:
+    """Return the format of a successor. Workers of 0.3.0 would reuse a child's approval, or override a rejection."""
+    is_new = review.repeats_children or decisions.has_veto(transaction, source.key)
+    return max(source.format, SAFE_RECOVERY) if is_new else source.format
 
 
 def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
@@ -154,27 +163,30 @@ def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> 
                 raise InvalidTransitionError(state.id, "retry", state.status.value, advice) from None
 
 
-def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> RunState:
-    """Start a child run that continues `previous_id`, the unsuccessful child run of the same call.
+def retry_child(transaction: Transaction, start: c.Start, previous: Previous) -> RunState:
+    """Start a child run that continues the one of the same call, which was unsuccessful or has to ask again.
 
     Raises:
-        InvalidTransitionError: that run cannot be continued: it has not ended, was deleted, or its cleanup has run.
+        InvalidTransitionError: that run cannot be continued: it has not ended, was deleted, its cleanup has run, or it
+            has completed without a decision.
     """
-    earlier = transaction.find(previous_id)
+    earlier = transaction.find(previous.run_id)
     if earlier is None:
-        raise InvalidTransitionError(previous_id, "retry", "deleted")
-    events = transaction.journal(earlier.key)
-    kept = _kept_for_retry(earlier, events)
+        raise InvalidTransitionError(previous.run_id, "retry", "deleted")
+    events, review = transaction.journal(earlier.key), reapproval.Review(transaction, reapproval.deny_all)
+    is_fork = previous.how == "fork" or (earlier.status is RunStatus.COMPLETED and review.has_decisions(earlier))
+    kept = _kept_for_fork(events) if is_fork else _kept_for_retry(earlier, events)
     # The parent's origin does not matter if this same parent started the earlier child.
     parent = None if start.parent in (None, earlier.parent) else transaction.state(start.parent).origin
     # A decision made for the original does not count for a copy, as in `retry_or_fork`.
-    judge = reapproval.deny_all if earlier.successor is not None or (decode(parent) or {}).get("repeats") else None
-    if judge is not None:
-        reapproval.drop_decisions(transaction, kept, judge)
-    transaction.apply(earlier.key, c.Continue("retry", start.id, again=True))
-    repeats = judge is not None
+    repeats = previous.how != "retry" or earlier.successor is not None or bool((decode(parent) or {}).get("repeats"))
+    judge = reapproval.deny_all if repeats else None
+    if not is_fork:  # as a successor, a fork would stand in for the earlier run in the retries of that run's parent
+        transaction.apply(earlier.key, c.Continue("retry", start.id, again=True))
+    if repeats:
+        review.drop_decisions(earlier, kept)
     origin = {
-        "kind": "retry",
+        "kind": "fork" if is_fork else "retry",
         "runId": earlier.id,
         "repeats": repeats,
         "countsDraws": kept.counts_draws(earlier),
@@ -182,12 +194,12 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
     }
     if judge is None:
         origin["keys"] = earlier.root_of_keys
-    policy = continued(start.policy, earlier.policy)
+    policy = continued(start.policy, "{}" if is_fork else earlier.policy)
     start = start._replace(
         origin=encode(origin),
         seed=earlier.seed,
         policy=policy,
-        format=max(start.format, earlier.format),
+        format=max(start.format, _format_after(transaction, earlier, review)),
         expires_at=start.expires_at if earlier.started_at is None else None,
     )
     transaction.apply(None, start)
@@ -197,6 +209,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
         transaction, earlier.key, start.key, set(kept.recorded), {one.position for one in kept.reusable}
     )
     reapproval.copy_gates(transaction, earlier, start.key, earlier.event, judge)
+    review.warn(start.key)
     return transaction.state(start.key)
 
 

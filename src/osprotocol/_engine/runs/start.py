@@ -20,6 +20,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.labels import INHERITED, inherited
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
 from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, QUEUE, TITLE, Event, RunState
+from osprotocol._runtime.records import Previous
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
 from osprotocol._store.reader_pool import ReaderPool
@@ -120,9 +121,9 @@ class StartCommands:
 
 
 def start_child(
-    transaction: Transaction, start: c.Start, parent: RunState, position: str, previous_id: str | None
+    transaction: Transaction, start: c.Start, parent: RunState, position: str, previous: Previous | None
 ) -> RunState:
-    """Start a child of `parent` at a position in its code. The child continues the run `previous_id`, if given."""
+    """Start a child of `parent` at a position in its code. The child continues the run `previous`, if given."""
     starters = (*parse_policy(start.policy).starters, *parse_policy(parent.policy).starters)
     start = inheriting(start, parent.labels)._replace(
         key=transaction.next_run_key(),
@@ -134,7 +135,7 @@ def start_child(
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
         line=admission.queue_of_child(transaction, start.line, parent.key),
     )
-    return transaction.apply(None, start).state if previous_id is None else retry_child(transaction, start, previous_id)
+    return transaction.apply(None, start).state if previous is None else retry_child(transaction, start, previous)
 
 
 def inheriting(start: c.Start, stored: str) -> c.Start:

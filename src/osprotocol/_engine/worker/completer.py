@@ -26,6 +26,7 @@ from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded, Unwind
+from osprotocol._store.decisions import note_unused
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, placeholder_for
@@ -110,6 +111,8 @@ class Completer:
             decision = chapters.begin_next(
                 transaction, attempt.key, attempt.epoch, attempt.replay.chapter + 1, text, ended.unread
             )
+            for left in attempt.replay.carried:
+                note_unused(transaction, attempt.key, decode(left.last.value)["requestId"])
             if is_full:
                 [(lines, _)] = transaction.rows("count_logs", attempt.key)
                 transaction.execute("shorten_log", attempt.key, lines // 4)

@@ -145,6 +145,11 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
         raise asyncio.CancelledError(_STOPPED) from error
     else:
         if not branch.handles_cancel:
+            if attempt.replay.continuing and attempt.replay.is_left_behind(branch.position):
+                text = f"a branch got the result of {name} after another had called ctx.continue_with"
+                advice = "handle calls and messages in one loop, and end the chapter there"
+                lost = f"chapter {attempt.replay.chapter + 1} lacks what it did with it"
+                attempt.worker.warn_once(attempt, f"{text}, so {lost}; {advice}")
             return value
     begin_cleanup(attempt, branch)
     raise asyncio.CancelledError(_STOPPED)

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.process_pool import StepProcesses
     from osprotocol._runtime.core.running_steps import RunningSteps
     from osprotocol._runtime.core.threads import StepThreads
+    from osprotocol._runtime.records import Previous
     from osprotocol._store.interface import Store
     from osprotocol._store.reader_pool import ReaderPool
     from osprotocol._store.transaction import Transaction
@@ -117,7 +118,7 @@ class Host(Protocol):
         """Return the command that starts a run."""
 
     def start_child(
-        self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: str | None
+        self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: Previous | None
     ) -> RunState:
         """Start a child run, which may continue the run `before`."""
 

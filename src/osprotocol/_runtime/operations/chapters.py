@@ -29,9 +29,12 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
     attempt.out.require_format_of(data)
     position = branch.next_position()
-    if check_recorded(attempt, position, OperationCall("value", _NAME)) is None:
-        if losses:  # only for a new call: an earlier release may have accepted a recorded one
-            report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
+    is_new = check_recorded(attempt, position, OperationCall("value", _NAME)) is None
+    if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
+        report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
+    if not branch.is_stopped:
+        attempt.replay.continuing += (position,)
+    if is_new:
         # An earlier cancel is delivered here. The record keeps a replay from waiting for a later one.
         await attempt.pass_boundary(branch, durable=False)
         attempt.out.record(c.Entry("value.recorded", position, _NAME))

@@ -30,7 +30,7 @@ from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
-from osprotocol._runtime.records import Recorded, is_decided
+from osprotocol._runtime.records import Previous, Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
@@ -172,8 +172,8 @@ class _ChildCall(RunCall):
         """Use the outcome of the previous child run, because that run cannot be continued."""
 
         def on_outcome(outcome: str | None) -> None:
-            if outcome is None:
-                self.attempt.throw(self.wait, error)  # it is still running, or was deleted
+            if outcome is None or error.run_id != run_id:
+                self.attempt.throw(self.wait, error)  # it is still running, or it or a child of it was deleted
                 return
             self.id = run_id
             self.attempt.out.record(self.entry("child.started", encode({"runId": run_id})))
@@ -275,9 +275,9 @@ async def run_child(
     child.branch, child.wait = branch, Wait(loop=attempt.loop)
     child.draws = "" if attempt.draws is None else attempt.draws.mark
     begun = recorded or reusable
-    previous_id = None if begun is None else await _find_previous(child, branch, begun)
+    previous = None if begun is None else await _find_previous(child, branch, begun)
     if not child.id:
-        _start(child, previous_id)
+        _start(child, previous)
     attempt.answers[position] = child.ended
     attempt.draining[position] = child
     if begun is not None and branch.has_lost:
@@ -314,10 +314,10 @@ def _is_withdrawn(ended: Event) -> bool:
     return outcome["status"] != "completed" and (outcome.get("error") or {}).get("type") == Withdrawn.__name__
 
 
-async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> str | None:
-    """Return the id of the earlier child run to continue, if there is one.
+async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> Previous | None:
+    """Return the earlier child run to continue, if there is one.
 
-    If that run is recorded at this position, or has completed, adopt it as `child.id` instead.
+    If that run is recorded at this position, or has completed for this run alone, adopt it as `child.id` instead.
     """
     attempt = child.attempt
     if recorded.begun is None:
@@ -326,17 +326,21 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     if child.position in attempt.replay.recorded:
         child.id = previous_id
         return None
+    how = decode(recorded.begun.value).get("repeat", "retry")
+    if how == "fork":
+        return Previous(previous_id, how)
     newest = attempt.read(lambda run_id: last_successor(attempt.worker.store.here.find, run_id), previous_id)
-    previous_id = previous_id if newest is None else newest.id
+    if newest is not None and newest.id != previous_id:
+        previous_id, how = newest.id, how if newest.parent in (None, attempt.key) else "again"
     ended = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
-    if ended is not None and decode(ended)["status"] == "completed":
+    if how == "retry" and ended is not None and decode(ended)["status"] == "completed":
         child.id = previous_id  # it was continued meanwhile
         return None
-    return previous_id
+    return Previous(previous_id, how)
 
 
-def _start(child: _ChildCall, previous_id: str | None) -> None:
-    """Start the child run. It continues the run `previous_id`, if there is one."""
+def _start(child: _ChildCall, previous: Previous | None) -> None:
+    """Start the child run. It continues the run `previous`, if there is one."""
     attempt, parent = child.attempt, child.attempt.state
     options = child.workflow.run_options
     start = attempt.worker.start_command(child.workflow, child.data, options)
@@ -347,7 +351,7 @@ def _start(child: _ChildCall, previous_id: str | None) -> None:
 
     def begin(transaction: Transaction) -> Any:
         transaction.apply(attempt.key, c.Record(attempt.epoch, (entry,)))
-        state = attempt.worker.start_child(transaction, start, parent, child.position, previous_id)
+        state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
         child.key = state.key
         parent_state = transaction.state(attempt.key)
         # A cancel, pause or gate that came first has reached only the child runs that existed then.
@@ -358,8 +362,8 @@ def _start(child: _ChildCall, previous_id: str | None) -> None:
 
     def on_started(operation: Operation) -> None:
         attempt.busy -= 1
-        if isinstance(operation.error, InvalidTransitionError) and previous_id is not None:
-            child.use_previous_outcome(previous_id, operation.error)
+        if isinstance(operation.error, InvalidTransitionError) and previous is not None:
+            child.use_previous_outcome(previous.run_id, operation.error)
         elif operation.error is not None:
             attempt.on_write_rejected(operation.error)
         elif attempt.runnable == 0:

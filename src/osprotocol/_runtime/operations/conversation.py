@@ -12,6 +12,7 @@ from typing import Any
 from osprotocol._ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -28,6 +29,8 @@ from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization.untyped import dump_undeclared
 from osprotocol.context import Call
 from osprotocol.errors import InvalidOptionError
+
+_NEW_CHAPTER = encode("the run began a new chapter")
 
 
 def publish(attempt: Attempt, values: dict[str, Any]) -> None:
@@ -71,23 +74,23 @@ class _ReceivedCall(Call[Any]):
         self._attempt, self._name, self._number, self.value = attempt, name, number, value
 
     def reply(self, value: Any = None) -> None:
-        self._attempt.enter(called("call.reply"))
-        self._answer("replied", value)
+        self._answer(self._attempt.enter(called("call.reply")), "replied", value)
 
     def reject(self, reason: str) -> None:
-        self._attempt.enter(called("call.reject"))
-        self._answer("rejected", str(reason))
+        self._answer(self._attempt.enter(called("call.reject")), "rejected", str(reason))
 
-    def _answer(self, outcome: Outcome, value: Any) -> None:
+    def _answer(self, branch: Branch, outcome: Outcome, value: Any) -> None:
         attempt, name, number = self._attempt, self._name, self._number
         if not attempt.out.open_calls or number not in attempt.out.open_calls:
             raise InvalidOptionError(f"call {name!r}", "is already answered; reply to it or reject it only once")
         text = dump_undeclared(value, f"answer to call {name!r}", "reply")
         del attempt.out.open_calls[number]
         earlier = attempt.replay.call_answers.get(number)
-        if earlier is None:
+        if earlier is None and attempt.replay.continuing and attempt.replay.is_left_behind(branch.position):
+            attempt.out.after_replay(number, partial(_withhold_answer, name, number))
+        elif earlier is None:
             attempt.out.after_replay(number, partial(_write_answer, name, number, outcome, text))
-        elif (told := decode(earlier.value)["outcome"]) != outcome:
+        elif (told := decode(earlier.value)["outcome"]) not in (outcome, "ended"):
             before, now = ("a reply" if one == "replied" else "a rejection" for one in (told, outcome))
             problem = f"The caller of {name!r} has received {before}, but the code now gives {now}"
             if earlier.number < attempt.replay.retry_event:
@@ -101,7 +104,12 @@ def end_open_calls(attempt: Attempt) -> None:
     """Tell the callers who still wait that the chapter which read their calls is over."""
     for number, name in (attempt.out.open_calls or {}).items():
         if number not in attempt.replay.call_answers:
-            _write_answer(name, number, "ended", encode("the run began a new chapter"), attempt)
+            _write_answer(name, number, "ended", _NEW_CHAPTER, attempt)
+
+
+def _withhold_answer(name: str, number: int, attempt: Attempt) -> None:
+    attempt.out.require_format(SAFE_RECOVERY)  # 0.3.0 would replay this as a rejection that has become a reply
+    _write_answer(name, number, "ended", _NEW_CHAPTER, attempt)
 
 
 def _write_answer(name: str, number: int, outcome: Outcome, text: str, attempt: Attempt) -> None:

@@ -123,6 +123,8 @@ async def _run_branch(
         elif branch.cancelled_at or (branch.code and group.is_stopped):
             _note_stopped_by(attempt, branch, error)
     finally:
+        if (continuing := attempt.replay.continuing) and not isinstance(group.failure, ChapterEnded):
+            attempt.replay.continuing = tuple(at for at in continuing if not at.startswith(branch.prefix))
         group.left -= 1
         if group.map_progress is not None:
             group.map_progress.count()

@@ -46,7 +46,7 @@ from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.records import Recorded, describe
 from osprotocol._runtime.replay import RUN
 from osprotocol._runtime.signals import BranchStopped
-from osprotocol._store import messages
+from osprotocol._store import decisions, messages
 from osprotocol._store.transaction import Operation
 from osprotocol._text.changes import conversions_between, summary
 from osprotocol._values.annex import annex_for, annex_of, annex_of_field, notes_in
@@ -159,8 +159,9 @@ class _RequestCall(OperationCall):
         return transaction.apply(self.attempt.key, command)
 
     def withdraw(self) -> None:
-        """Withdraw the request. An answer that arrived meanwhile is not needed either."""
-        self.attempt.out.send(c.Withdraw(self.attempt.epoch, self.position))
+        """Withdraw the request. An answer that arrived meanwhile is noted as unused."""
+        command = c.Withdraw(self.attempt.epoch, self.position)
+        self.attempt.out.transact(partial(decisions.withdraw, key=self.attempt.key, command=command))
 
     def on_branch_stopped(self, branch: Branch) -> None:
         """Withdraw the request of a stopped branch. If the chapter ends, keep it for the same call in the next."""
@@ -255,6 +256,13 @@ class _ApprovalCall(_RequestCall):
     def before_opening(self) -> None:
         if isinstance(self.shown, WithFiles):
             self.attempt.worker.writer.has_large = True
+
+    def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
+        return decisions.open_approval(transaction, self.attempt.key, command, self._is_kept)
+
+    def _is_kept(self, request_id: str) -> bool:
+        rejections = (one.begun for one in list(self.attempt.replay.recorded.values()) if one.is_denied)
+        return any(begun and decode(begun.value)["requestId"] == request_id for begun in rejections)
 
     def outcome_of(self, request: RequestState) -> str | None:
         attempt = self.attempt
@@ -539,7 +547,8 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
         is_unread = recorded is not None and branch.ended_chapter is not None
         closed = attempt.replay.answered.get(position)
         has_message = closed is not None and "message" in decode(closed.value)
-        if is_unread or has_message or (pending is not None and pending.status == "open"):
+        has_answer = recorded is not None and attempt.replay.closed_as(recorded) in decisions.ANSWERED
+        if is_unread or has_message or has_answer or (pending is not None and pending.status == "open"):
             call.on_branch_stopped(branch)  # its process died before it could do this
         raise
     replaced = None
@@ -561,6 +570,8 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
             entry = c.Entry("request.completed", position, kind, mark, None, value)
             moment = _moment_of(attempt, position, request)
             call.before_delivery(request, moment)
+            if request.message == decisions.UNUSED:
+                attempt.out.transact(partial(decisions.note_used, request=request))
             attempt.agenda.add(moment, branch, wait, entry, value)
 
     def on_answered(request: RequestState | None) -> None:
@@ -576,7 +587,8 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
             return reuse_request(transaction, attempt, carried, position, mark)
         command = call.command(transaction.next_request_key())
         if replaced is not None:
-            transaction.apply(attempt.key, c.Withdraw(attempt.epoch, position))
+            decisions.withdraw(transaction, attempt.key, c.Withdraw(attempt.epoch, position))
+            command = command._replace(auto_approve=command.auto_approve and replaced.status != "rejected")
             if replaced.responses != "[]":
                 command = command._replace(message=f"the question has changed; it was {replaced.prompt!r}")
         return call.open(transaction, command._replace(ask_digest=mark))

@@ -31,3 +31,22 @@ WITH RECURSIVE quoted (name) AS (
   UNION ALL SELECT (SELECT min(name) FROM inboxes WHERE name > quoted.name AND name < '#') FROM quoted WHERE name IS NOT NULL
 )
 SELECT name FROM quoted WHERE name IS NOT NULL;
+
+-- name: vote_in_run
+SELECT id FROM audit WHERE run = ? AND action = 'request.vote' LIMIT 1;
+
+-- name: requests_below_past_chapters
+WITH RECURSIVE below (key) AS (
+  SELECT key FROM runs r WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) AND {in_past_chapter}
+  UNION ALL SELECT r.key FROM runs r JOIN below b ON r.parent = b.key
+)
+SELECT {requests} FROM requests WHERE run IN (SELECT key FROM below) AND kind IN ('approval', 'input');
+
+-- name: children_of_call
+SELECT key FROM runs r WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) AND ended_at + 0 > 0 AND workflow || '' = ?
+AND (position = ? OR input_digest = ?) AND NOT ({in_past_chapter});
+
+-- Rejections, and the requests that have repeated one and got no approval: the run with the rejection may be deleted.
+-- name: vetoes_of_run
+SELECT {requests} FROM requests WHERE run = ?
+AND (status = 'rejected' OR (status <> 'approved' AND message LIKE 'only a vote can approve%')) ORDER BY key;

@@ -372,7 +372,7 @@ def _write_request(request: Request) -> None:
             "Closed": instant(request.closed_at) if request.closed_at else None,
             "Seen": request.seen,
             "Schema": to_json(request.schema_) if request.schema_ else None,
-            "Asked again": request.message,
+            "Note": request.message,
             "Answer": None if request.answer is None else to_json(answer),
         }
     )

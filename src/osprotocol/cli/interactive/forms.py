@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
-from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, starters_text, tally
+from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, note_of, starters_text, tally
 from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.schemas.reader import Schema, plain_schema
 from osprotocol.cli.interactive.changes import ask_changes
@@ -95,7 +95,7 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     if request.started_by:
         say(clean(starters_text(request.started_by, "  Started by ")))
     if request.message:
-        say(f"  The last answer was rejected: {clean(request.message)}")
+        say(f"  {clean(note_of(request))}")
     if request.original is not None:
         editors = ", ".join(one.by for one in request.responses if one.changed)
         say(clean(f"  Changed by {editors}: {summary(changes_of(request), _MAX_CHANGES)}"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._text.status import starters_text
+from osprotocol._text.status import note_of, starters_text
 from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.schemas.reader import is_text, plain_schema
 from osprotocol.protocol.request import Request
@@ -47,7 +47,7 @@ def asked_with(request: Request, page: str | None) -> str:
     if request.started_by:
         parts.append(starters_text(request.started_by, "Started by ") + ".")
     if request.message:
-        parts.append(f"The last answer was rejected: {request.message}")
+        parts.append(note_of(request))
     if request.expires_at is not None:
         then = " Then it counts as approved." if request.auto_approve_on_timeout else ""
         parts.append(f"Expires at {request.to_wire()['expiresAt']}.{then}")

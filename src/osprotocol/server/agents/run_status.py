@@ -39,7 +39,7 @@ _LABEL_BY_DETAIL = {
     "original": "Before approvers changed it",
     "files": "Files",
     "schema": "JSON Schema",
-    "message": "The last answer was rejected",
+    "message": "Note",
     "expiresAt": "Expires at",
 }
 

@@ -19,7 +19,7 @@ from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.notifications.outbox import MAX_DIGEST_SIZE, MAX_LISTED, Digest, RunResult
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
-from osprotocol._text.status import ending, on_expiry, starters_text, tally
+from osprotocol._text.status import ending, note_of, on_expiry, starters_text, tally
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import redact_text, with_secrets_of
 from osprotocol.protocol.request import Request
@@ -138,7 +138,7 @@ def _request_message(digest: Digest, link: str) -> NotificationMessage:
     [(request, workflow, slot, is_reminder)] = digest.requests
     paragraphs = [prompt_of(request)]
     if request.message:
-        paragraphs.append(f"The last answer was rejected: {clean(request.message)}")
+        paragraphs.append(clean(note_of(request)))
     if is_reminder:
         paragraphs.insert(0, "This request still needs your answer.")
     return NotificationMessage(

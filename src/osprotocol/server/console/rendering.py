@@ -19,7 +19,7 @@ from osprotocol._invisible import mark_invisible
 from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
-from osprotocol._text.status import approvals_of, error_line, error_text, on_expiry, status_words
+from osprotocol._text.status import approvals_of, error_line, error_text, note_of, on_expiry, status_words
 from osprotocol._values.redaction import redact
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol._queues import pauses_in
@@ -134,6 +134,7 @@ environment.globals.update(
     pauses_in=pauses_in,
     status_words=status_words,
     approvals_of=approvals_of,
+    note_of=note_of,
     on_expiry=on_expiry,
     row_detail_of=row_detail_of,
     available_actions=available_actions,

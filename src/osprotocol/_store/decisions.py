@@ -1,0 +1,124 @@
+"""What becomes of decisions that the code does not act on: a rejection outlasts retries, an unused answer is noted."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from osprotocol import _limits
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
+from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._values.json import decode
+
+KINDS: Final = ("approval", "input")
+ANSWERED: Final = ("approved", "rejected", "answered")
+UNUSED: Final = "the answer was not used, because the run no longer waited for it"
+"""The message of such a request. The audit export recognizes it by this text."""
+_VETO: Final = "only a vote can approve"
+"""Begins the message of a request that repeats a rejected one. The query ``vetoes_of_run`` has it too."""
+
+
+def open_approval(
+    transaction: Transaction, key: int, command: c.OpenRequest, is_kept: Callable[[str], bool] = lambda _: False
+) -> Decision:
+    """Open an approval. If it repeats a rejected one, it names the rejection, and its timeout does not approve.
+
+    `is_kept` says by its id whether the run has replayed a rejection, and so does not repeat that request.
+    """
+    for run in _earlier_tries(transaction, transaction.state(key)):
+        for one in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run))):
+            is_same = one.prompt == command.prompt or one.position == command.position is not None
+            if is_same and not is_kept(one.id) and _is_current(transaction, one):
+                return transaction.apply(key, command._replace(auto_approve=False, message=_veto_text(one)))
+    return transaction.apply(key, command)
+
+
+def _earlier_tries(transaction: Transaction, state: RunState) -> list[int]:
+    """Return the runs that may have done what a run does now, newest first. That includes its own earlier attempts."""
+    found = {state.key} if state.attempt > 1 else set()
+    if state.is_copied:
+        found |= set(transaction.keys("runs_from_or_of_seed", state.seed)) - {state.key}
+    if state.parent is not None:
+        for parent in _earlier_tries(transaction, transaction.state(state.parent)):
+            found.update(
+                transaction.keys("children_of_call", parent, state.workflow, state.position, state.input_digest)
+            )
+    return sorted(found, reverse=True)
+
+
+def _is_current(transaction: Transaction, request: RequestState) -> bool:
+    """Return whether a request is a gate, or belongs to the last chapter of its run."""
+    is_new = request.position is None or int(request.id.rpartition("-")[2]) > transaction.state(request.run).chapter
+    return is_new or request.id in requests_in(transaction.journal(request.run))
+
+
+def _veto_text(request: RequestState) -> str | None:
+    if request.status != "rejected":
+        return request.message
+    votes = [one for one in decode(request.responses) if not one["approved"]]
+    names, reasons = ", ".join(one["by"] for one in votes), "; ".join(filter(None, (one["reason"] for one in votes)))
+    text = f"{_VETO} this, because {names} rejected it in request {request.id}{reasons and ': '}{reasons}"
+    return text[: _limits.TEXT_CHARACTERS]
+
+
+def has_veto(transaction: Transaction, key: int) -> bool:
+    """Return whether people have rejected a request in a run's family that its timeout would have approved."""
+    family = transaction.keys("family", key)
+    transaction.prefetch("requests_of_run", ((run,) for run in family))
+    return any(one.auto_approve and one.status == "rejected" for run in family for one in transaction.requests(run))
+
+
+def requests_in(events: Iterable[Event]) -> dict[str, bool]:
+    """Return the ids of a chapter's requests, each with whether its outcome was delivered to the code."""
+    found, id_by_position = dict[str, bool](), dict[str | None, str]()
+    for event in events:
+        if event.type in ("request.opened", "request.reused", "request.carried"):
+            request_id = id_by_position[event.position] = decode(event.value)["requestId"]
+            found[request_id] = False
+        elif event.type == "request.completed" and event.position in id_by_position:
+            found[id_by_position[event.position]] = True
+    return found
+
+
+def _is_answered(request: RequestState) -> bool:
+    return request.kind in KINDS and request.status in ANSWERED and request.position is not None
+
+
+def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
+    """If people have decided a request that the code will not read, say so once, on it and in the run's log."""
+    state = transaction.state(key, request_id)
+    for request in state.requests:
+        if request.id == request_id and _is_answered(request) and request.message != UNUSED:
+            names = ", ".join(one["by"] for one in decode(request.responses))
+            text = f"request {request.id} was {request.status} by {names}, but {UNUSED}"
+            if not transaction.rows("log_with_message", key, text):  # a state in memory lacks the message
+                transaction.annotate(request, UNUSED)
+                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+
+
+def note_used(transaction: Transaction, request: RequestState) -> None:
+    """Take back `note_unused`, because the next attempt waits for the answer again."""
+    text, attempt = f"the answer to request {request.id} is used after all", transaction.state(request.run).attempt
+    transaction.annotate(request, None)
+    transaction.log(LogRow(request.run, transaction.now, "info", text, attempt, None, None))
+
+
+def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:
+    """Withdraw the request at a position. If it is already decided, note that its answer was not used."""
+    known = [one for one in transaction.state(key).requests if one.position == command.position]
+    transaction.apply(key, command)
+    for request in known[-1:] or map(RequestState._make, transaction.rows("request_at", key, command.position)):
+        note_unused(transaction, key, request.id)
+
+
+def note_unread(transaction: Transaction, ended: Sequence[RunState]) -> None:
+    """Note the answers that some runs have ended without."""
+    transaction.prefetch("requests_of_run", ((state.key,) for state in ended))
+    for state in ended:
+        with transaction.isolated(f"cannot look for the unused answers of run {state.id}"):
+            answered = list(filter(_is_answered, transaction.requests(state.key)))
+            is_read_by_id = requests_in(transaction.journal(state.key)) if answered else {}
+            for request in answered:
+                if not is_read_by_id.get(request.id, True):
+                    note_unused(transaction, state.key, request.id)
