@@ -254,7 +254,9 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
     },
     "Child runs": {
         "child.started": Sample(
-            "The workflow started a child run.", _CHILD, {"key": "4", "name": "build", "data": {"runId": CHILD}}
+            "The workflow started a child run. A fork or retry adds `repeat` to its copy if that run must ask again.",
+            _CHILD,
+            {"key": "4", "name": "build", "data": {"runId": CHILD}},
         ),
         "child.waiting": Sample(
             "The child run is `awaiting`. `name` is its position in the code of its parent.",

@@ -144,6 +144,7 @@ class BulkAction:
             transaction.prefetch("requests_of_run", keys)
             if len(runs) < len(family := transaction.prefetch("family", keys)) <= _EVENTS_AT_ONCE:
                 transaction.preload(key for key, _, _ in family)
+                transaction.prefetch("requests_of_run", ((key,) for key, _, _ in family))
                 transaction.prefetch("load_run_by_id", ((run_id,) for _, run_id, _ in family))
         else:
             while keys := transaction.prefetch("children", keys):

@@ -92,16 +92,17 @@ def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
         if request.id == request_id and _is_answered(request) and request.message != UNUSED:
             names = ", ".join(one["by"] for one in decode(request.responses))
             text = f"request {request.id} was {request.status} by {names}, but {UNUSED}"
-            if not transaction.rows("log_with_message", key, text):  # a state in memory lacks the message
-                transaction.annotate(request, UNUSED)
-                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+            transaction.annotate(request, UNUSED)
+            transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
 
 
-def note_used(transaction: Transaction, request: RequestState) -> None:
-    """Take back `note_unused`, because the next attempt waits for the answer again."""
-    text, attempt = f"the answer to request {request.id} is used after all", transaction.state(request.run).attempt
-    transaction.annotate(request, None)
-    transaction.log(LogRow(request.run, transaction.now, "info", text, attempt, None, None))
+def note_used(transaction: Transaction, request_id: str) -> None:
+    """Take back `note_unused`, because a retry has read the answer."""
+    for request in map(RequestState._make, transaction.rows("request_by_id", request_id)):
+        if request.message == UNUSED:
+            text, state = f"a retry has used the answer to request {request.id}", transaction.state(request.run)
+            transaction.annotate(request, None)
+            transaction.log(LogRow(state.key, transaction.now, "info", text, state.attempt, None, None))
 
 
 def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:

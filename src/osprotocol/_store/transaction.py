@@ -558,7 +558,10 @@ class Transaction(ABC):
 
     def annotate(self, request: RequestState, message: str | None) -> None:
         """Set the message of a closed request. It is written with an event or a line of the log."""
-        self._staged_requests.append(request._replace(message=message))
+        self._staged_requests.append(request := request._replace(message=message))
+        if (altered := self._runs.get(request.run)) is not None:
+            loaded = tuple(request if one.key == request.key else one for one in altered.state.requests)
+            self._stage(Decision(altered.state.but(requests=loaded), []), altered.state, light=True)
 
     def run(self, operation: Operation) -> None:
         """Run an operation. A rejected one gets its `error`, and leaves nothing behind."""

@@ -12,6 +12,7 @@ from typing import Final, assert_never
 from osprotocol import _limits
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.eligibility import identity, name_key
+from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.protocol.request import Request, Response
 from osprotocol.protocol.run import RunStatus
@@ -168,7 +169,7 @@ def missing_voters(request: Request) -> str:
     return names if len(left) <= needed else f"{needed} of {names}"
 
 
-def note_of(request: Request) -> str:
+def note_of(request: Request | RequestState) -> str:
     """Return the message of a request, after what kind of message it is."""
     is_reopened = request.status == "open" and request.revision > 1
     return f"{'The last answer was rejected' if is_reopened else 'Note'}: {request.message}"

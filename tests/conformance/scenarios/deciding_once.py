@@ -356,3 +356,22 @@ async def an_answer_that_the_next_attempt_reads_is_used(h):
     await execution.resume()
     assert await h.result(execution)
     assert (await h.client.find_request(request.id))[1].message is None
+
+
+@scenario(8, CLOCK, CRASH)
+async def a_rejection_outlasts_a_changed_question(h):
+    """A rejection that a deploy overtakes is noted, and no timeout approves the question that replaces it."""
+
+    async def close(ctx):
+        return (await ctx.wait_for_approval("Close it?", config=SILENCE_APPROVES)).approved
+
+    execution = await h.start(_closing(h))
+    await h.settle()
+    await execution.pause()
+    request = await _answer(h, approves=False)
+    execution = await h.redeploy(execution, close)
+    await execution.resume()
+    await h.settle()
+    await h.advance(61)
+    assert await h.result(execution) is False
+    assert await _is_noted(h, execution, request)

@@ -108,6 +108,11 @@ def account_for_unread(attempt: Attempt, position: str) -> None:
         raise Unwind
 
 
+def may_be_unread(replay: Replay, request: Recorded) -> bool:
+    """Return whether earlier passes may have left the answer to a request unread."""
+    return request.completed is None or (request.position, _UNREAD) in replay.patches
+
+
 def stop_if_unclaimed(attempt: Attempt, how: str) -> bool:
     """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
     missing = attempt.replay.expected

@@ -33,7 +33,7 @@ from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.arguments import Arguments, arguments_digest, shown
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.core.accounting import account_for_unread
+from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -522,6 +522,11 @@ async def _ask(branch: Branch, call: _RequestCall) -> str:
         account_for_unread(call.attempt, call.position)
         call.on_branch_stopped(branch)
         raise BranchStopped
+    attempt = call.attempt
+    if call.config is not None and (attempt.state.attempt > 1 or attempt.state.origin is not None):
+        recorded = None if call.position in attempt.replaced else attempt.replay.recorded.get(call.position)
+        if recorded is not None and recorded.begun is not None and may_be_unread(attempt.replay, recorded):
+            attempt.out.transact(partial(decisions.note_used, request_id=decode(recorded.begun.value)["requestId"]))
     return outcome
 
 
@@ -570,8 +575,6 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
             entry = c.Entry("request.completed", position, kind, mark, None, value)
             moment = _moment_of(attempt, position, request)
             call.before_delivery(request, moment)
-            if request.message == decisions.UNUSED:
-                attempt.out.transact(partial(decisions.note_used, request=request))
             attempt.agenda.add(moment, branch, wait, entry, value)
 
     def on_answered(request: RequestState | None) -> None:
