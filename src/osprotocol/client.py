@@ -12,7 +12,7 @@ from typing import Any, ParamSpec, Self, TypeVar, overload
 
 from osprotocol import _compat, _limits
 from osprotocol._client import current
-from osprotocol._client.bulk import ids_in_order, steer
+from osprotocol._client.bulk import Selector, reject_empty, steer
 from osprotocol._client.pagination import Listing
 from osprotocol._client.pauses import set_paused
 from osprotocol._client.responder import Responder, message_of
@@ -22,7 +22,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
-from osprotocol.engine import Engine, Filter, RequestFilter, runs_of, to_retry, whole_events
+from osprotocol.engine import Engine, Filter, RequestFilter, whole_events
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
@@ -318,17 +318,17 @@ class Client:
             reason: recorded with each run.
             by: who cancels. Default: `Client.person`.
             graceful: as in `Execution.cancel`.
-            **filter: the filters of `runs`.
+            **filter: the filters of `runs`; none may be empty. `limit` is the most runs to act on, parents first.
         """
-        return await self._steer(c.Cancel(by or self.person, reason, graceful), aiter(self.runs(**filter)))
+        return await self._steer(c.Cancel(by or self.person, reason, graceful), filter)
 
     async def pause_many(self, *, reason: str | None = None, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Pause all runs that match a filter, and return a result for each. See `runs` for filters."""
-        return await self._steer(c.Pause(by or self.person, reason), aiter(self.runs(**filter)))
+        return await self._steer(c.Pause(by or self.person, reason), filter)
 
     async def resume_many(self, *, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Resume all runs that match a filter, oldest first, and return a result for each. See `runs` for filters."""
-        return await self._steer(c.Resume(by or self.person), aiter(self.runs(**filter)))
+        return await self._steer(c.Resume(by or self.person), filter)
 
     async def retry_many(self, *, again: bool = False, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Retry all failed runs that match a filter, oldest first, and return a result for each.
@@ -339,13 +339,15 @@ class Client:
             again: also retry runs that already have a successor.
             by: who retries. Default: `Client.person`.
             **filter: the filters of `runs`. To retry cancelled runs, pass ``status="cancelled"``. Child runs are
-                included only if you pass `parent`, because retrying their parent resumes them.
+                included only if you pass `parent` or ``children=True``, because retrying their parent resumes them.
         """
-        found = runs_of(self._engine, to_retry(filter_of(**filter), again))
-        return await self._steer(c.RetryRun(by or self.person, again), found)
+        return await self._steer(c.RetryRun(by or self.person, again), filter)
 
-    async def _steer(self, command: c.Steering, runs: AsyncIterator[RunSnapshot]) -> list[BulkResult]:
-        return [result async for result in steer(self._engine, await ids_in_order(runs, command), command)]
+    async def _steer(self, command: c.Steering, filter: dict[str, Any]) -> list[BulkResult]:
+        limit, cursor = filter.pop("limit", None), filter.pop("cursor", None)
+        reject_empty(filter)
+        runs = await Selector(self._engine, command, filter_of(**filter)).all(limit, cursor)
+        return [result async for result in steer(self._engine, [run.id for run in runs], command, runs)]
 
     # ----------------------------------------------------------------- pauses
 

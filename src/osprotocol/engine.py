@@ -176,7 +176,7 @@ async def every(read: Callable[[str | None], Awaitable[Page[T]]]) -> AsyncIterat
 def to_retry(chosen: Filter, again: bool = False) -> Filter:
     """The runs that a retry of many means: failed ones, unless the filter names a status, that no other run continues.
 
-    Child runs are continued by the retry of their parent, so they are meant only if the filter names that parent.
+    Child runs are continued by the retry of their parent, so they are meant only if the filter asks for them.
 
     Args:
         chosen: the filter.
@@ -185,14 +185,14 @@ def to_retry(chosen: Filter, again: bool = False) -> Filter:
     return replace(
         chosen,
         status=chosen.status or (RunStatus.FAILED,),
-        continued=None if again else False,
-        children=False if chosen.parent_id is None else None,
+        continued=False if chosen.continued is None and not again else chosen.continued,
+        children=False if chosen.children is None and chosen.parent_id is None else chosen.children,
     )
 
 
-def runs_of(engine: Engine, chosen: Filter) -> AsyncIterator[RunSnapshot]:
-    """All runs that a filter finds, newest first."""
-    return every(lambda cursor: engine.list_runs(chosen, _limits.PAGE_SIZE, cursor))
+def runs_of(engine: Engine, chosen: Filter, cursor: str | None = None) -> AsyncIterator[RunSnapshot]:
+    """All runs that a filter finds, newest first, or those after a cursor."""
+    return every(lambda later: engine.list_runs(chosen, _limits.PAGE_SIZE, later or cursor))
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
+from collections import deque
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
@@ -16,11 +17,13 @@ from osprotocol._client.verdict import Verdict
 from osprotocol._clock import Clock
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import retry_fork
-from osprotocol._engine.views.lookup import Find, find_each
+from osprotocol._engine.views.lookup import Find, find_each, find_run
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
@@ -28,17 +31,34 @@ from osprotocol._store.writer import Writer
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.events import CANCELLING, BulkResult
+from osprotocol.protocol.run import RunStatus
 
 _EVENTS_AT_ONCE = 10_000
 """How many events the retries of one commit may copy."""
 
 
 class _Member(NamedTuple):
-    """A run as it was found, under the `name` that the caller gave."""
+    """A run as it was found, under the `name` that the caller gave. `above` has its ancestors in a cancel."""
 
     name: str
     run: RunState
     who: Acting | None
+    above: tuple[str, ...] = ()
+
+
+def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
+    """Move each run right behind its ancestors, so that a family mostly shares a commit."""
+    place_by_id = {one.run.id: place for place, one in enumerate(members)}
+    parent_by_id = {one.run.id: one.run.parent_id for one in members}
+    while missing := sorted({one for one in parent_by_id.values() if one and one not in parent_by_id}):
+        for run_id, found in find_each(reader, missing, find_run).items():
+            parent_by_id[run_id] = found.parent_id if isinstance(found, RunState) else None
+
+    def down_to(run_id: str | None) -> tuple[str, ...]:
+        return () if run_id is None else down_to(parent_by_id[run_id]) + (run_id,) * (run_id in place_by_id)
+
+    members = [one._replace(above=down_to(one.run.parent_id)) for one in members]
+    return sorted(members, key=lambda one: [place_by_id[run_id] for run_id in (*one.above, one.run.id)])
 
 
 class BulkAction:
@@ -68,6 +88,9 @@ class BulkAction:
             ids = families_in_order((one.run.id, one.run.parent_id) for one in left)
             place_by_id = {run_id: place for place, run_id in enumerate(ids)}
             left.sort(key=lambda one: place_by_id[one.run.id])
+        unreported, result_by_name = deque(one.name for one in left), dict[str, BulkResult]()
+        if isinstance(self._command, c.Cancel) and any(one.run.parent_id for one in left):
+            left = await readers.read(partial(_parents_first, left))
         while left:
             self._batch, self._reached = left[: self._size], -1
             if isinstance(self._command, c.RetryRun):
@@ -76,12 +99,13 @@ class BulkAction:
             results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
             left[: len(results)] = [one for one, result in zip(self._batch, results, strict=True) if result is None]
             self._size = min(2 * self._size, _limits.PAGE_SIZE)
-            for result in filter(None, results):
-                yield result
+            result_by_name.update((result.run_id, result) for result in filter(None, results))
+            while unreported and unreported[0] in result_by_name:
+                yield result_by_name[unreported.popleft()]
 
     async def _result_of(self, number: int) -> BulkResult | None:
         """Act on one run of the batch. Return None if it has to wait for the next batch."""
-        name, run, _ = self._batch[number]
+        name, run, *_ = self._batch[number]
         command, verdict, message = self._command, Verdict(), None
         new_id = self._ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
 
@@ -122,10 +146,18 @@ class BulkAction:
             transaction.drop()
             return rejected(self._batch[number].name, damage)
 
-    def _decide(self, transaction: Transaction, member: _Member, new_id: str) -> RunState:
-        (name, run, who), command = member, self._command
+    def _decide(self, transaction: Transaction, member: _Member, new_id: str) -> RunState | BulkResult | None:
+        (name, run, who, above), command = member, self._command
         if (state := transaction.state_if_any(run.key)) is None or state.id != run.id:
             raise RunNotFoundError(name)
+        if above and state.status is RunStatus.CANCELLED and not run.is_final:
+            return state  # the cancel of an ancestor has ended it
+        for ancestor in ancestors(state, transaction.state_if_any) if above and not state.is_final else ():
+            if ancestor.cancel == "asked" and ancestor.id in above:
+                if any(one.run.key == ancestor.key for one in self._batch):
+                    return None  # the next batch has the verdict
+                # No worker has come to judge. When one does, its verdict holds for this run too.
+                return BulkResult(run_id=name, ok=True, status=state.status, message=CANCELLING)
         if not isinstance(command, c.RetryRun):
             return transaction.apply(run.key, command, who=who).state
         new = retry_fork.NewRun(new_id, "retry", None, command.again or name in command.again_for, command.by, who)
@@ -136,7 +168,8 @@ class BulkAction:
     def _prefetch(self, transaction: Transaction, members: Sequence[_Member]) -> None:
         runs, since = [one.run for one in members], transaction.replies_since
         keys = [(run.key,) for run in runs]
-        transaction.prefetch("find_reply", ((who.reply_key, since) for _, _, who in members if who and who.reply_key))
+        actors = (one.who for one in members if one.who)
+        transaction.prefetch("find_reply", ((who.reply_key, since) for who in actors if who.reply_key))
         transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)
         if isinstance(self._command, c.RetryRun):
             transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in runs))

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import quote
 
 from osprotocol import _limits
+from osprotocol._client.bulk import ACTION_BY_COMMAND
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.annex import annex_of
 from osprotocol._values.attachments import contents_of, inline
@@ -126,9 +127,8 @@ def body_of(shape: Wire) -> bytes:
 
 def bulk_body(run_ids: Sequence[str], command: c.Steering) -> bytes:
     """Body of a bulk action on named runs."""
-    actions = {c.Cancel: "cancel", c.Pause: "pause", c.Resume: "resume", c.RetryRun: "retry", c.RetryNow: "retry-now"}
     options = {name: value for name, value in command._asdict().items() if name in ("reason", "graceful", "again")}
-    return encode({"action": actions[type(command)], "runIds": run_ids, **options}).encode()
+    return encode({"action": ACTION_BY_COMMAND[type(command)].name, "runIds": run_ids, **options}).encode()
 
 
 def take_over_body(kind: str, after_step: str | None, again: bool) -> bytes:

@@ -41,6 +41,9 @@ class RunFilter(dict[str, Any]):
     A command that has a parameter of this type gets the options --status, --workflow, --label and --text for it.
     """
 
+    _empty: tuple[str, ...] = ()
+    """The options that were given an empty value. A list ignores them, and an action rejects them."""
+
 
 def _filter_from_options(
     status: Annotated[
@@ -60,7 +63,9 @@ def _filter_from_options(
     ] = None,
 ) -> RunFilter:
     options = {"status": status, "workflow": workflow, "label": label, "text": text}
-    return RunFilter({name: value for name, value in options.items() if value})
+    chosen = RunFilter({name: value for name, value in options.items() if value})
+    chosen._empty = tuple(f"--{name}" for name, value in options.items() if value == "")
+    return chosen
 
 
 app = typer.Typer(

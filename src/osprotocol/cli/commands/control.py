@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
 
-from osprotocol import _limits
-from osprotocol._client.bulk import PAUSING, ids_in_order, named_oldest_first, rejected, steer
+from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING, Selector, reject_empty, rejected, steer
 from osprotocol._client.engine_access import engine_of
 from osprotocol._ids import RUN_ID_CHARACTERS, typed_id
 from osprotocol._lifecycle import commands as c
@@ -20,11 +18,9 @@ from osprotocol.cli.output import clean, say, to_json, write
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.client import Client, filter_of
-from osprotocol.engine import runs_of, to_retry
 from osprotocol.errors import OSProtocolError
 from osprotocol.execution import Execution
 from osprotocol.protocol.events import CANCELLING, BulkResult
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 RunIds = Annotated[
@@ -52,7 +48,7 @@ async def pause(
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply(session, runs[0], act)
-    return await _steer(session, runs, chosen, c.Pause(by or "", reason), "paused")
+    return await _steer(session, runs, chosen, c.Pause(by or "", reason))
 
 
 @command("resume")
@@ -68,7 +64,7 @@ async def resume(
 ) -> ExitCode:
     """Resume paused runs. Open requests stay open."""
     if restored:
-        if runs or chosen:
+        if runs or chosen or chosen._empty:
             raise CommandError("--restored applies to all restored runs; use it without run ids and filters")
         return await _resume_restored(session, by)
 
@@ -78,7 +74,7 @@ async def resume(
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply(session, runs[0], act)
-    return await _steer(session, runs, chosen, c.Resume(by or ""), "resumed")
+    return await _steer(session, runs, chosen, c.Resume(by or ""))
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
@@ -111,7 +107,7 @@ async def cancel(
 
     if runs and len(runs) == 1 and not chosen:
         return await _apply(session, runs[0], act)
-    return await _steer(session, runs, chosen, c.Cancel(by or "", reason, False if force else None), "cancelled")
+    return await _steer(session, runs, chosen, c.Cancel(by or "", reason, False if force else None))
 
 
 @command("delete")
@@ -148,16 +144,16 @@ async def retry(
     another run. For cancelled runs, use --status. 'osp failures' shows first how many runs failed, and why.
     """
     if now:
-        if again or failure or ended_since:
+        if again or failure is not None or ended_since is not None:
             raise CommandError("--now is for runs that have not ended; leave out --again, --failure and --ended-since")
-        return await _steer(session, runs, chosen, c.RetryNow(by or ""), "tries again now")
+        return await _steer(session, runs, chosen, c.RetryNow(by or ""))
     chosen.update(ended(failure, ended_since))
     if runs and len(runs) == 1 and not chosen:
         async with session.connect() as client:
             old = await client.get(runs[0])
             _write_new_run(session, await old.retry(again=again, by=by), f"retry of {old.id}")
         return ExitCode.SUCCESS
-    return await _steer(session, runs, chosen, c.RetryRun(by or "", again), "retried")
+    return await _steer(session, runs, chosen, c.RetryRun(by or "", again))
 
 
 @command("fork")
@@ -186,32 +182,19 @@ def _write_new_run(session: Session, execution: Execution[Any], what: str) -> No
         say(f"started a {what}" + (f"; {clean(snapshot.stuck)}" if snapshot.stuck else ""))
 
 
-def _matching(client: Client, run_filter: RunFilter, action: c.Steering) -> AsyncIterator[RunSnapshot]:
-    """Return the runs that match a filter. Without a status in it, only those match that the action is meant for."""
-    if isinstance(action, c.RetryRun):
-        return runs_of(engine_of(client), to_retry(filter_of(**run_filter), action.again))
-    if isinstance(action, c.RetryNow):
-        return runs_of(engine_of(client), replace(filter_of(**run_filter), retrying=True))
-    unfinished = [one for one in RunStatus if not one.is_final]
-    return aiter(client.runs(**{"status": unfinished, **run_filter}))
-
-
-async def _steer(
-    session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.Steering, done: str
-) -> ExitCode:
+async def _steer(session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.Steering) -> ExitCode:
     """Act on the named runs, or on all that match the filter, and print each result. Return the highest exit code."""
+    reject_empty(dict.fromkeys(run_filter._empty, ""))
     if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
-        engine, worst = engine_of(client), ExitCode.SUCCESS
-        if not runs:
-            runs = await ids_in_order(_matching(client, run_filter, action), action)
-        elif engine.name != "embedded" and isinstance(action, c.Resume | c.RetryRun) and len(runs) > _limits.PAGE_SIZE:
-            runs = await named_oldest_first(engine, runs)  # a server sorts only the runs of one request
-        ids = [await _full_id(client, run) for run in runs]
-        async for result in steer(engine, ids, action._replace(by=action.by or client.person)):
+        engine, chosen, worst = engine_of(client), filter_of(**run_filter), ExitCode.SUCCESS
+        done, selector = ACTION_BY_COMMAND[type(action)].done, Selector(engine, action, chosen, only_applicable=True)
+        found = [] if runs else await selector.all()
+        ids = [await _full_id(client, run) for run in runs] if runs else [run.id for run in found]
+        async for result in steer(engine, ids, action._replace(by=action.by or client.person), found):
             worst = max(worst, _write_result(session, result.model_copy(update={"message": result.message or done})))
-    if not runs:
+    if not ids:
         say("no matching runs")
     return worst
 

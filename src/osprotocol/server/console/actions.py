@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Literal
 
+from osprotocol._client.bulk import ACTION_BY_NAME, ActionName
 from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
-Action = Literal["pause", "resume", "retry", "retry-now", "cancel"]
-ACTIONS: tuple[Action, ...] = ("pause", "resume", "retry", "retry-now", "cancel")
+Action = ActionName
+ACTIONS: tuple[Action, ...] = tuple(ACTION_BY_NAME)
 
 
 def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
     """Return the actions that apply to a run in its current state."""
-    if run.status in (RunStatus.FAILED, RunStatus.CANCELLED):
+    if run.status in ACTION_BY_NAME["retry"].statuses:
         return ("retry",)
     if run.status.is_final or run.cancelling:
         return ()
@@ -26,9 +26,7 @@ def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
 
 def actions_on(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:
     """Return the actions that may apply to runs with any of these statuses; all actions if there are no statuses."""
-    ended = {RunStatus.FAILED, RunStatus.CANCELLED}.intersection(statuses)
-    unfinished = [status for status in statuses if not status.is_final]
-    return tuple(action for action in ACTIONS if not statuses or (ended if action == "retry" else unfinished))
+    return tuple(name for name, one in ACTION_BY_NAME.items() if not statuses or set(statuses) & set(one.statuses))
 
 
 def is_paused(run: RunSnapshot) -> bool:
@@ -44,10 +42,8 @@ def result_word(action: Action, run: RunSnapshot) -> str:
         case "pause":
             is_settled = all(wait.settled for wait in run.waiting_on if wait.kind == "paused")
             return "paused" if is_settled else "pausing"
-        case "resume":
-            return "resumed"
-        case "retry":
-            return "retried"
+        case "resume" | "retry":
+            return ACTION_BY_NAME[action].done
         case "retry-now":
             return "woken"
 

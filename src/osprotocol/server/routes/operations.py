@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Annotated, Any, TypeVar
 
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._client.bulk import ORDERED, families_in_order, ids_in_order, rejected, steer
+from osprotocol._client.bulk import ACTION_BY_NAME, Selector, cancelled_with_parent, rejected, steer
 from osprotocol._lifecycle import commands as c
-from osprotocol.engine import Filter, acting, runs_of, to_retry
+from osprotocol.engine import Filter, acting
 from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
 from osprotocol.protocol.http import (
@@ -76,7 +75,10 @@ async def steer_many(
 
     async def act() -> Response:
         ids, following = (body.run_ids, None) if body.run_ids is not None else await _found(here, body)
-        return reply(BulkResults(items=tuple(await steer_named(here, body, ids)), next_cursor=following))
+        results = await steer_named(here, body, ids)
+        if body.action == "cancel" and body.cursor is not None:
+            results = [await cancelled_with_parent(here.unscoped.engine, one) for one in results]
+        return reply(BulkResults(items=tuple(results), next_cursor=following))
 
     return await execute_once(here, call, act, _not_again(call))
 
@@ -93,11 +95,7 @@ async def steer_named(
 
 
 def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.Steering:
-    if body.action == "retry-now":
-        return c.RetryNow(by)
-    if body.action in ORDERED:
-        return c.RetryRun(by, body.again, tuple(again)) if body.action == "retry" else c.Resume(by)
-    return c.Cancel(by, body.reason, body.graceful) if body.action == "cancel" else c.Pause(by, body.reason)
+    return ACTION_BY_NAME[body.action].command_with(by=by, again_for=tuple(again), **dict(body))
 
 
 def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
@@ -111,15 +109,11 @@ def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
 
 async def _found(here: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
     given = dict(body.filter or FilterBody())
-    chosen = Filter(parent_id=given.pop("parent"), retrying=body.action == "retry-now", **given)
-    if body.action == "retry":
-        chosen = to_retry(chosen, body.again)
-    is_ordered = body.action in ORDERED
+    selector = Selector(here.engine, _command_of(body, here.who.name), Filter(parent_id=given.pop("parent"), **given))
     if body.limit is None:
-        return await ids_in_order(runs_of(here.engine, chosen), _command_of(body, here.who.name)), None
-    page = await here.engine.list_runs(replace(chosen, oldest_first=is_ordered), body.limit, body.cursor)
-    ids = families_in_order((run.id, run.parent_id) for run in page) if is_ordered else [run.id for run in page]
-    return ids, page.next_cursor
+        return [run.id for run in await selector.all()], None
+    runs, following = await selector.page(body.limit, body.cursor, here.unscoped.engine.find)
+    return [run.id for run in runs], following
 
 
 async def _check_same(here: ScopedState) -> None:

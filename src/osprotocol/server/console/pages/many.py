@@ -15,11 +15,10 @@ from fastapi.responses import HTMLResponse
 from starlette.datastructures import FormData, QueryParams
 
 from osprotocol import _limits
-from osprotocol._client.bulk import ORDERED, families_in_order
-from osprotocol.engine import Filter, to_retry
+from osprotocol._client.bulk import ACTION_BY_NAME, Selector
+from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.http import BulkBody
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -40,7 +39,6 @@ _NAMED = 20
 """Of all runs that match, so many are named before something is done to them."""
 _PAGES_COUNTED = 10
 _COUNT = re.compile(r"([a-z]{1,20})=([0-9]{1,9})")
-_UNFINISHED = tuple(status for status in RunStatus if not status.is_final)
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,14 +98,13 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
     order, engine = _order(form, now(request)), ScopedEngine(here.unscoped.engine, who)
     marked, repeated, following = _ids(form, "run"), _ids(form, "again"), None
     if order.matching:
-        chosen = _applicable(selected(QueryParams(order.matching), now(request)), order.action)
+        chosen = selected(QueryParams(order.matching), now(request))
         if not form.get("confirmed") and order.action in _ASKED:
             found = await _count(here, chosen, order.action)
             if found.number:
                 return await render(request, "runs_sure.html", order=order, found=found, known=(), left=0)
-        chosen = replace(chosen, oldest_first=order.action in ORDERED)
         runs, following = await _portion(here, chosen, order.action, str(form.get("cursor", "")) or None)
-        marked = families_in_order((run.id, run.parent_id) for run in runs)
+        marked = [run.id for run in runs]
     elif not form.get("confirmed"):
         able = [run for run in (await engine.snapshots(marked)).values() if order.action in available_actions(run)]
         known = [run for run in able if order.action == "retry" and run.successor is not None]
@@ -135,19 +132,14 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
     )
 
 
-def _applicable(chosen: Filter, action: Action) -> Filter:
-    """Those of the runs that match to which this can be done."""
-    if action == "retry":
-        return to_retry(chosen)
-    going = tuple(status for status in chosen.status or _UNFINISHED if not status.is_final)
-    return replace(chosen, status=going or _UNFINISHED, retrying=chosen.retrying or action == "retry-now")
-
-
 async def _portion(
     here: ScopedState, chosen: Filter, action: Action, cursor: str | None
 ) -> tuple[list[RunSnapshot], str | None]:
-    page = await here.engine.list_runs(chosen, PORTION, cursor)
-    return [run for run in page.items if action in available_actions(run)], page.next_cursor
+    meant = ACTION_BY_NAME[action]
+    chosen = replace(chosen, status=tuple(one for one in chosen.status if one in meant.statuses) or chosen.status)
+    selector = Selector(here.engine, meant.command_with(by=here.who.name), chosen, only_applicable=True)
+    runs, following = await selector.page(PORTION, cursor, here.unscoped.engine.find)
+    return [run for run in runs if action in available_actions(run)], following
 
 
 async def _count(here: ScopedState, chosen: Filter, action: Action) -> Found:
