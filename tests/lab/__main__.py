@@ -189,7 +189,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="*", choices=NAMES, default=list(NAMES), help="these harnesses")
     parser.add_argument("--scale", type=float, default=1.0, help="what part of the full size (1)")
     parser.add_argument("--first", type=int, default=0, help="number of the first case of each harness (0)")
-    parser.add_argument("--minutes", type=float, default=180, help="after which no further share begins (180)")
+    parser.add_argument("--minutes", type=float, default=240, help="after which no further share begins (240)")
     parser.add_argument("--lanes", type=int, default=os.cpu_count() or 1, help="processes at once (one a core)")
     parser.add_argument("--out", type=Path, default=ROOT / ".lab", help="folder of the report (.lab)")
     options = parser.parse_args()

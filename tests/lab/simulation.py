@@ -3,14 +3,38 @@
 Several processes share one file in one thread. Which of them goes on, when time passes, what fails, who dies, is
 stopped or has a wrong clock, and what people do, follows from the number of the case. What a number does changes with
 the story; so each bug that was found here has a plain test of its scenario as well, in tests/engine.
+
+Of every 400 cases, the first 300 put a few features under many faults, and the others are crossings: they draw from
+every feature, and count which pairs of them met.
 """
 
 from __future__ import annotations
 
 import gc
+from collections import Counter
 
-from tests.lab.harness import Harness, Tally, main
+from tests.lab.harness import Harness, Tally, Violation, main
+from tests.lab.sim.crossings.features import FEATURES, features_of
+from tests.lab.sim.crossings.pairs import Coverage
+from tests.lab.sim.crossings.story import Crossing
 from tests.lab.sim.story import Story
+
+_STORIES, _CROSSINGS = 300, 100
+_BLOCK = _STORIES + _CROSSINGS
+_MOST_EXTRA = 40
+_coverage = Coverage(FEATURES)
+
+
+def case_of_crossing(number: int) -> int:
+    """Return the case that is the crossing of that number."""
+    return number // _CROSSINGS * _BLOCK + _STORIES + number % _CROSSINGS
+
+
+def _story_of(number: int) -> Story | Crossing:
+    block, place = divmod(number, _BLOCK)
+    if place < _STORIES:
+        return Story(f"simulation {block * _STORIES + place}")
+    return Crossing(block * _CROSSINGS + place - _STORIES)
 
 
 def case(number: int, tally: Tally) -> None:
@@ -20,21 +44,53 @@ def case(number: int, tally: Tally) -> None:
 
 def trace(number: int, tally: Tally) -> int:
     """One schedule; gives a number that stands for everything that was committed in it, in order."""
-    story = Story(f"simulation {number}")
+    story = _story_of(number)
     gc.disable()  # when an object goes is not to depend on what else this process did
     try:
         story.tell()
         story.check()
     finally:
-        gc.enable()
         world = story.world
         tally.count("schedules")
         tally.count("turns", world.turns)
         tally.count("commits", world.commits)
         tally.count("deaths", world.deaths)
         tally.marks.update(world.reached)
+        if isinstance(story, Crossing):
+            tally.count("crossings")
+            _coverage.add(story.ledger.meetings)
         story.end()
+        gc.enable()
     return world.trace
+
+
+def _cover_pairs(tally: Tally) -> None:
+    """Report the pairs of a share. With a whole block of crossings, all of them have to meet.
+
+    Whether a feature that was drawn also happens depends on the product's timing. So for the last few pairs, this
+    runs the later crossings that draw most of them.
+    """
+    if not tally.counts["crossings"]:
+        return
+    is_whole = tally.counts["crossings"] >= _CROSSINGS
+    drawn = {number: features_of(number) for number in range(_CROSSINGS, 5 * _CROSSINGS)} if is_whole else {}
+    for _ in range(_MOST_EXTRA * is_whole):
+        if not (missing := _coverage.missing()):
+            break
+        scores = {
+            number: (sum(map(features.issuperset, missing)), -len(features)) for number, features in drawn.items()
+        }
+        best = max(scores, key=scores.__getitem__)
+        del drawn[best]
+        try:
+            case(case_of_crossing(best), tally)
+        except Violation as violation:
+            raise Violation(f"in the extra case {case_of_crossing(best)}: {violation}") from None
+    for scope, pairs in Counter(_coverage.closest().values()).items():
+        tally.gauge(f"pairs that met in one {scope}" if scope else "pairs that did not meet", pairs)
+    if is_whole and (missing := _coverage.missing()):
+        raise Violation(f"{len(missing)} pairs of features never met: {missing[:20]}")
+    tally.mark("every pair of features met", is_whole)
 
 
 _OFTEN = (
@@ -64,13 +120,16 @@ _OFTEN = (
     "paused",
     "stopped for a while",
 )
+_CROSSED = ("attention: interrupted", "attention: mismatch", "attention: restored", "a run waited behind a held one")
 
 HARNESS = Harness(
     name="simulation",
     title="Simulation of processes, people, faults and clocks",
     case=case,
-    full=40_000,  # of some 220 turns and 43 commits each: 40 minutes of one core
-    small=300,
+    full=134 * _BLOCK,  # 40,200 stories of some 43 commits, and 13,400 crossings of 270: two hours of one core
+    small=_BLOCK,
+    prepare=lambda tally: _coverage.clear(),
+    finish=_cover_pairs,
     share=4_000,
     quotas={
         **dict.fromkeys(_OFTEN, 500),
@@ -81,11 +140,13 @@ HARNESS = Harness(
         "a record of an old epoch was refused": 250,
         "an effect overlapped with its successor": 12,
         "an effect began while a pause was on its way": 6,
+        **dict.fromkeys(_CROSSED, 500),
     },
     small_marks=(
         *("commit: unknown", "commit: die after", "killed", "evicted", "an effect was had again", "paused"),
         *("a message came before its wait", "a message came to a run that waited"),
         *("a place was passed on", "a schedule started a run"),
+        *(*_CROSSED, "every pair of features met"),
     ),
 )
 

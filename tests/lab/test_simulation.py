@@ -12,7 +12,7 @@ _ROOT = Path(__file__).resolve().parent.parent.parent
 _TRACES = """
 from tests.lab import simulation
 from tests.lab.harness import Tally
-print([simulation.trace(number, Tally()) for number in range(20, 28)])
+print([simulation.trace(number, Tally()) for number in (*range(20, 28), *range(300, 304))])
 """
 
 

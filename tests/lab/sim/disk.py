@@ -10,7 +10,8 @@ import atexit
 import os
 import shutil
 import tempfile
-from contextlib import ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack, closing
 from pathlib import Path
 from unittest import mock
 
@@ -48,6 +49,8 @@ class Disk:
         self.folder = Path(tempfile.mkdtemp(prefix="osp-sim-", dir=place))
         atexit.register(shutil.rmtree, self.folder, ignore_errors=True)
         self.path = self.folder / "runs.db"
+        self.backup_path = self.folder / "backup.db"
+        self.on_copy: Callable[[], None] = lambda: None
         self._pid = os.getpid()
         Store(self.path, SystemClock(), "off").close()
         self._writers: list[_Kept] = []
@@ -56,6 +59,7 @@ class Disk:
         self._cleaner = self._new(self._writers)
         self._cleaner.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)  # they keep the audit log from being emptied
         tables = self._cleaner.execute("SELECT name FROM sqlite_schema WHERE type = 'table'").fetchall()
+        self._tables = [name for (name,) in tables]
         self._wipe = "BEGIN IMMEDIATE;" + ";".join(f"DELETE FROM {name}" for (name,) in tables) + "; COMMIT"
 
     def mount(self) -> None:
@@ -63,6 +67,23 @@ class Disk:
         self._patches.enter_context(mock.patch(f"{_PATCHED}.open_connection", self._open_connection))
         self._patches.enter_context(mock.patch(f"{_PATCHED}.open_reader", self.open_reader))
         self._patches.enter_context(mock.patch(f"{_PATCHED}.check_filesystem", return_value=None))
+        self._patches.enter_context(mock.patch("osprotocol._sqlite.backup.copy_into", self._copy_into))
+
+    def _copy_into(self, copy: apsw.Connection, *_: object) -> None:
+        """A backup reads through one of these connections, because no other can see their log."""
+        with copy.backup("main", self._cleaner, "main") as copying:
+            copying.step()
+        self.on_copy()
+
+    def restore(self) -> None:
+        """Replace the contents of the file with those of the backup."""
+        self._cleaner.execute(self._wipe)
+        with closing(apsw.Connection(str(self.backup_path))) as backup, self._cleaner:
+            for table in self._tables:
+                columns = [str(column[1]) for column in backup.execute(f"PRAGMA table_info({table})")]
+                names, marks = ", ".join(f'"{one}"' for one in columns), ", ".join("?" * len(columns))
+                rows = backup.execute(f"SELECT {names} FROM {table}").fetchall()
+                self._cleaner.executemany(f"INSERT INTO {table} ({names}) VALUES ({marks})", rows)
 
     def unmount(self) -> None:
         """The world is over: empty the file for the next."""

@@ -31,6 +31,7 @@ class SimLoop(base_events.BaseEventLoop):
     def __init__(self, node: Node) -> None:
         super().__init__()
         self._node = node
+        self.thread_s = 0.0  # a function in a thread sets it to keep that thread for so long
         self._thread_id: int | None = threading.get_ident()  # it is always running, as a process is
         self._readers: dict[int, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
         self.set_exception_handler(node.on_loop_error)
@@ -101,12 +102,12 @@ class SimLoop(base_events.BaseEventLoop):
                 future.set_result(outcome)
 
         def work() -> None:
-            outcome, error = None, None
+            outcome, error, self.thread_s = None, None, 0.0
             try:
                 outcome = func(*args)
             except Exception as raised:  # noqa: BLE001 - it goes to who waits for the thread
                 error = raised
-            self.call_later(self._node.world.thread_delay_s(), back, outcome, error)
+            self.call_later(self.thread_s + self._node.world.thread_delay_s(), back, outcome, error)
 
         self.call_later(self._node.world.thread_delay_s(), work)
         return future

@@ -40,6 +40,7 @@ class Node:
         self.stopped_us = 0
         self.skew_us = self.furthest_us = world.skew_us
         self.commits = 0
+        self.queues: frozenset[str] | None = None
         self.watches: dict[int, SimWatch] = {}
         self.loop = SimLoop(self)
         self._linger_ms = linger_ms
@@ -91,6 +92,7 @@ class Node:
             ids=Ids(self.world.chance.getrandbits(48)),
             linger_ms=self._linger_ms,
             backend=SimMachine(self),
+            queues=self.queues,
         )
         self.engine = engine
         await engine.begin(worker=self.worker, log_level=logging.INFO)

@@ -59,17 +59,27 @@ class Watcher:
             types = {event.type for event in change.events}
             owner, epoch = self._owners.get(key), self._epochs.get(key, 0)
             claimed = "run.claimed" in types
-            if not claimed and types & _OWNERS and owner != worker:
+            is_copy = "run.started" in types  # a retry or fork begins with the records of its source
+            if not claimed and not is_copy and types & _OWNERS and owner != worker:
                 world.wrong(f"{node} (worker {worker}) added {types & _OWNERS} to run {key}, which {owner} owns")
             if change.state.epoch < epoch or (claimed and change.state.epoch == epoch):
                 world.wrong(f"run {key} was claimed with epoch {change.state.epoch} after {epoch}")
             self._check_pause(node, key, change, types)
             self._owners[key], self._epochs[key] = change.state.owner, change.state.epoch
-        look_at_places(world, group)
+        self.look_at_places(group)
         if any(_is_fenced(operation) for operation in group.operations):
             world.mark("a record of an old epoch was refused")
         if world.commits % _LOOK_EVERY == 0:
             self.look()
+
+    def look_at_places(self, group: CommitBatch) -> None:
+        """No place is given twice."""
+        look_at_places(self._world, group)
+
+    def forget(self, key: int) -> None:
+        """The run with this key was deleted, or replaced by its backup."""
+        for known in (self._owners, self._epochs, self._settled):
+            known.pop(key, None)
 
     def _check_pause(self, node: Node, key: int, change: Change, types: set[str]) -> None:
         """Nothing goes on in a pause that is settled, once its worker has heard of it."""

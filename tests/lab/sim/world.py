@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import heapq
+import inspect
 import itertools
 import random
 import sys
@@ -11,6 +12,7 @@ import warnings
 import zlib
 from collections import Counter
 from collections.abc import Callable
+from types import CoroutineType
 from typing import Any
 
 import apsw
@@ -26,6 +28,13 @@ _MOST_AT_ONCE = 8
 _COLLECT_EVERY = 64
 
 _numbers = itertools.count(1)
+
+
+def _close_unbegun_coroutines() -> None:
+    """Keep Python from warning of them later. While the collector is off, its youngest objects are a world's."""
+    for young in gc.get_objects(generation=0):
+        if type(young) is CoroutineType and inspect.getcoroutinestate(young) == inspect.CORO_CREATED:
+            young.close()
 
 
 class World:
@@ -60,6 +69,7 @@ class World:
         self.fault_rate = 0.0
         self.faults: dict[int, str] = {}
         self.on_commit: Callable[[Node, CommitBatch], None] = lambda node, group: None
+        self.on_turn: Callable[[Node], None] = lambda node: None
         self._agenda: list[tuple[int, int, Callable[[], None]]] = []
         self._order = itertools.count()
         self._deferred: list[Any] = []
@@ -180,6 +190,7 @@ class World:
         node = self._choose(ready)
         self.turns += 1
         self.turning = node
+        self.on_turn(node)
         node.loop.turn(1 + int(self.chance.random() * _MOST_AT_ONCE))
         self.turning = None
         self._close_dead()
@@ -232,6 +243,8 @@ class World:
                 for node in self.nodes:
                     node.die()
                     node.bury()
+                if not gc.isenabled():
+                    _close_unbegun_coroutines()
         finally:
             sys.unraisablehook = hook
         self._close_dead()

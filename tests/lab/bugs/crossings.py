@@ -1,0 +1,65 @@
+"""Bugs that show only where two features meet."""
+
+from __future__ import annotations
+
+from tests.lab.bugs.shape import Bug, Cases
+
+_CROSSINGS = Cases("simulation", 99, 300)
+"""One less than a block, which would go on until all pairs have met."""
+
+BUGS = (
+    Bug(
+        "a cancel ends a run whose code does not match",
+        "after a harmless deploy, a cancelled order is charged and not refunded",
+        "_runtime/core/attention.py",
+        'if state.cancel == "cancelling" and not has_cleanup:',
+        'if state.cancel == "cancelling":',
+        _CROSSINGS,
+        r"after a deploy, and ended charged and not refunded",
+    ),
+    Bug(
+        "a bulk cancel reaches children first",
+        "their parents run the failure path and complete",
+        "_engine/bulk.py",
+        "members = [one._replace(above=down_to(one.run.parent_id)) for one in members]",
+        "pass",
+        _CROSSINGS,
+        r"reached a child before its parent",
+    ),
+    Bug(
+        "a restore does not hold the runs in line",
+        "payouts behind a limit are paid again",
+        "_store/restore.py",
+        "    if attention_for(run, RESTORED):\n",
+        "    if attention_for(run, RESTORED) or (run.line and run.placed_at is None):\n",
+        _CROSSINGS,
+        r"in line, happened again after a restore",
+    ),
+    Bug(
+        "a run of a paused workflow takes a slot",
+        "a paused newsletter keeps password resets waiting",
+        "_engine/runs/admission.py",
+        "is_queue_paused=paused_runs(transaction).skips(transaction, state)",
+        "is_queue_paused=False",
+        _CROSSINGS,
+        r"took a slot during the pause of its",
+    ),
+    Bug(
+        "a gate does not hold child runs",
+        "while a run waits at a gate, its child drops the table",
+        "_lifecycle/open_request.py",
+        "        pass_down(transition)\n",
+        "        pass\n",
+        _CROSSINGS,
+        r"after an ancestor's gate",
+    ),
+    Bug(
+        "a fork keeps the approvals of child runs",
+        "one approval pays twice",
+        "_engine/runs/reapproval.py",
+        "            if not self._must_ask(one):\n",
+        '            if one.kind == "child" or not self._must_ask(one):\n',
+        _CROSSINGS,
+        r"made payment \d+ on \d+ approvals",
+    ),
+)

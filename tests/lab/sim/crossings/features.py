@@ -1,0 +1,91 @@
+"""Every feature that a world can draw, what each needs, and the parts of the public API that none draws.
+
+| Feature | Drawn in | Counts for a run when |
+|---|---|---|
+| option of a workflow or task | `options.py` | a worker picks the run up |
+| option of a start | `options.py` | the start has created the run |
+| option of a step, `current_step` | `options.py`, `release.py` | a try of the step begins |
+| operation of `ctx`, and its options | `operations.py` | the run's code calls it |
+| action | `actions.py`, `office.py` | the engine has accepted it for the run |
+| event | `story.py` | it strikes the run's worker or database before the run's end |
+"""
+
+from __future__ import annotations
+
+import random
+
+from tests.lab.sim.crossings.actions import ACTIONS
+from tests.lab.sim.crossings.operations import KINDS
+from tests.lab.sim.crossings.options import OPTIONS
+from tests.lab.sim.crossings.release import BUSY_LOOP, HOOKS, IN_STEPS
+
+_ALWAYS = ("client.start", "ctx.step")
+_EVENTS = ("event.deploy", "event.clean_stop", "event.kill", "event.failed_commits", "client.evict", BUSY_LOOP)
+_OWNER_NEEDS = {
+    "ApprovalConfig": ("ctx.wait_for_approval.config",),
+    "Retry": ("workflow.retry", "step.retry", "task.retry", "start.retry"),
+    **{kind: (f"workflow.{kind.lower()}",) for kind in ("Timeout", "Cancel", "Limit", "Budget")},
+    **{owner: (owner,) for owner in OPTIONS if owner.startswith("ctx.")},
+}
+_NEEDS: dict[str, tuple[str, ...]] = {
+    **{f"{owner}.{name}": _OWNER_NEEDS.get(owner, ()) for owner, names in OPTIONS.items() for name in names},
+    **dict.fromkeys((*(f"ctx.{kind}" for kind in KINDS), *IN_STEPS, *HOOKS, *ACTIONS, *_EVENTS, *_ALWAYS), ()),
+    **dict.fromkeys(("run.approve", "run.reject"), ("ctx.wait_for_approval",)),
+    **dict.fromkeys(("run.delegate", "run.reassign"), ("ctx.wait_for_approval.approvers",)),
+    **dict.fromkeys(("run.retry_now", "bulk.retry_now", "run.retry.again", "client.retry_many"), ("event.failure",)),
+    **dict.fromkeys(("schedule.backfill", "schedule.resume", "schedule.delete"), ("client.schedule",)),
+    "schedule.pause": ("schedule.resume",),
+    "run.respond": ("ctx.wait_for_input",),
+    "run.send": ("ctx.wait_for_message",),
+    "run.call": ("ctx.wait_for_call",),
+    "run.resume": ("run.pause",),
+    "client.send": ("ctx.wait_for_message.key",),
+    "client.resume_many": ("client.pause_many",),
+    "client.resume_queue": ("client.pause_queue",),
+    "client.resume_workflow": ("client.pause_workflow",),
+    "client.backup": (),
+    "event.restore": ("client.backup",),
+    "event.rollback": ("event.deploy",),
+}
+"""Each feature, with those of which it needs one in order to happen."""
+FEATURES = tuple(_NEEDS)
+"""Every pair of them can meet: options that exclude each other do so only within one step or operation."""
+
+_REAL = "virtual time cannot hold it; tests/processes/test_pairs.py has it"
+EXCUSES = {
+    **dict.fromkeys(("step.process", "task.process"), f"needs a process: {_REAL}"),
+    **dict.fromkeys(("step.transaction", "task.transaction"), f"needs the application's database: {_REAL}"),
+    "start.connection": f"needs PostgreSQL: {_REAL}",
+    "task.delay": "is a start through the blocking client, whose thread virtual time cannot hold",
+    "current_step.callback_url": "needs a server; what arrives there is a message, which is drawn",
+    "run.attend": "is a loop in the caller around approve, reject and respond, which are drawn",
+    **dict.fromkeys(("step.name", "task.name", "workflow.name"), "is set in every definition"),
+}
+"""Why no world draws these."""
+
+_SHARES = (0.08, 0.35, 0.6, 0.85)
+"""Worlds with few features let runs get far; those with many make many pairs meet."""
+_THEMES = (
+    ("ctx.run", "client.cancel_many", "hook.on_start"),
+    ("ctx.run", "run.wait_for_approval", "run.wait_for_input", "run.pause", "ctx.sleep"),
+    ("ctx.run", "ApprovalConfig.auto_approve_on_timeout", "run.fork", "run.reject", "run.retry.again"),
+    ("ctx.run", "event.deploy", "run.cancel", "Timeout.ms", "Timeout.on_timeout"),
+    ("Limit.name", "task.limit", "client.pause_workflow", "client.pause_queue", "client.start_many"),
+    ("Limit.runs", "task.limit", "event.restore", "task.schedule", "ApprovalConfig.auto_approve_on_timeout"),
+    ("ctx.map", "task.expires", "client.start_many"),
+    ("step.at_most_once", "task.at_most_once", "event.clean_stop", "run.pause", "client.pause_many"),
+    ("ctx.continue_with", "ctx.first", "ctx.wait_for_call", "ctx.wait_for_approval", "client.pause_workflow"),
+)
+"""Some rules need three features or more. The worlds with the fewest take turns to have these together."""
+
+
+def features_of(number: int) -> frozenset[str]:
+    """Return the features that a world may use. They follow from its number alone, whatever the product does."""
+    chance = random.Random(f"features {number}")
+    drawn = [one for one in FEATURES if one in _ALWAYS or chance.random() < _SHARES[number % len(_SHARES)]]
+    if number % len(_SHARES) == 0:
+        drawn += _THEMES[number // len(_SHARES) % len(_THEMES)]
+    for feature in drawn:
+        if _NEEDS[feature] and not any(one in drawn for one in _NEEDS[feature]):
+            drawn.append(chance.choice(_NEEDS[feature]))
+    return frozenset(drawn)

@@ -1,0 +1,206 @@
+"""The operations of `ctx`: how programs of them are drawn, and the workflow code that executes those programs."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from osprotocol import ApprovalConfig, Context, Workflow
+from osprotocol.errors import ChildFailedError, InputExpiredError
+from tests.lab.sim.crossings.ledger import Ledger
+from tests.lab.sim.crossings.options import OPTIONS, Draw
+from tests.lab.sim.crossings.rules import TASKS
+
+Work = dict[str, Any]
+"""One operation as JSON: its `kind`, a unique `label`, its `options`, the `features` that it uses, and more."""
+
+_IMMEDIATE: dict[str, Callable[[Context, str], object]] = {
+    "publish": lambda ctx, label: ctx.publish(last=label),
+    "patched": lambda ctx, label: ctx.patched(label),
+    "report_progress": lambda ctx, label: ctx.report_progress(1, 2, label),
+    "log": lambda ctx, label: ctx.log(label),
+    "now": lambda ctx, label: ctx.now(),
+    "uuid": lambda ctx, label: ctx.uuid(),
+    "random": lambda ctx, label: ctx.random(),
+}
+_WAITS = ("sleep", "wait_for_approval", "wait_for_input", "wait_for_message", "wait_for_call")
+_NESTING = ("gather", "first", "host", "run")
+KINDS = (*_IMMEDIATE, *_WAITS, *_NESTING, "step", "map", "start", "continue_with")
+_STEPS = ("retried", "once", "thread")
+_MAPPED = (*_STEPS, *TASKS, *3 * ["slow_thread"])
+
+
+def draw_programs(draw: Draw, count: int) -> list[list[Work]]:
+    """Deal every operation that the world may use, and each of its steps, to one of so many programs."""
+    kinds = [kind for kind in KINDS if f"ctx.{kind}" in draw.features]
+    deck = [draw_work(draw, kind) for kind in kinds] + [{**draw_work(draw, "step"), "step": name} for name in _STEPS]
+    if "ctx.map.finish" in draw.features:
+        deck.append(draw_work(draw, "map", finishes=True))
+    while sum(work["kind"] not in _IMMEDIATE for work in deck) < 2.5 * count:
+        deck.append(draw_work(draw, draw.chance.choice([kind for kind in kinds if kind not in _IMMEDIATE])))
+    draw.chance.shuffle(deck)
+    deck.sort(key=lambda work: work["kind"] not in _IMMEDIATE)  # so that they are replayed
+    return [deck[number::count] for number in range(count)]
+
+
+def draw_work(draw: Draw, kind: str, depth: int = 0, *, finishes: bool = False) -> Work:
+    """Draw one operation."""
+    chance, owner = draw.chance, f"ctx.{kind}"
+    without = ("return_exceptions" if finishes else "finish",) if kind == "map" else ()  # they exclude each other
+    options = (
+        draw.options(owner, without=without, share=0.6 if kind == "wait_for_message" else 0.9)
+        if owner in OPTIONS
+        else {}
+    )
+    work: Work = {"kind": kind, "label": f"{chance.getrandbits(24):06x}", "options": options}
+    work |= {"features": [owner, *draw.take_used()], "ms": chance.choice((0, 5, 50, 150))}
+    if kind in ("step", "map", "start"):
+        work["failures"] = chance.choice((0, 0, 0, 0, 0, 1))
+        work["step"] = chance.choice({"step": _STEPS, "map": _MAPPED, "start": TASKS}[kind])
+    elif kind == "wait_for_approval":
+        work["in_child"] = depth < 2 and "ctx.run" in draw.features and chance.random() < 0.5
+    elif kind == "continue_with":
+        others = [one for one in ("wait_for_call", "wait_for_approval") if f"ctx.{one}" in draw.features]
+        work["beside"] = [draw_work(draw, one, 2) for one in others if chance.random() < 0.7]
+    elif kind in _NESTING:
+        inner = [one for one in (*_WAITS, "step", *(() if depth else _NESTING)) if f"ctx.{one}" in draw.features]
+        work["inner"] = [draw_work(draw, one, depth + 1) for one in (chance.choice(inner), "step")]
+        if kind == "run":
+            work["inner"].insert(0, {**draw_work(draw, "step"), "step": "plain", "ms": 250, "failures": 0})
+    return work
+
+
+class Chapter:
+    """Executes a program as one chapter of a run.
+
+    Args:
+        items: the values of the calls that earlier chapters have answered.
+    """
+
+    def __init__(
+        self,
+        ctx: Context,
+        ledger: Ledger,
+        steps: dict[str, Any],
+        workflows: dict[str, Workflow[..., Any]],
+        items: list[str] | None,
+        number: int,
+    ) -> None:
+        self._ctx, self._ledger, self._steps, self._workflows = ctx, ledger, steps, workflows
+        self._items, self._number = list(items or ()), number
+        self._rest: list[Work] = []
+
+    async def run(self, program: list[Work], release: int) -> None:
+        """Greet in the words of a release, charge, execute the program, and refund if it is cancelled."""
+        await self._effect("greet", release=release)
+        try:
+            if program and not self._number:
+                await self._effect("charge")
+            for number, work in enumerate(program, 1):
+                self._rest = program[number:]
+                await self._do(work)
+        except asyncio.CancelledError:
+            await self._effect("refund", ms=30)
+            raise
+        except Exception:
+            self._leave()
+            raise
+        self._leave()
+
+    def _leave(self) -> None:
+        if (run := self._ledger.books.runs.get(self._ctx.id)) is not None:
+            run.has_left = True
+
+    async def _effect(self, label: str, **more: Any) -> None:
+        await self._ctx.step(self._steps["plain"], {"label": label, **more})
+
+    async def _do(self, work: Work) -> None:
+        self._ledger.note(self._ctx.id, *work["features"])
+        if work["kind"] in _IMMEDIATE:
+            _IMMEDIATE[work["kind"]](self._ctx, work["label"])
+        else:
+            with suppress(InputExpiredError):
+                await getattr(self, f"_{work['kind']}")(work)
+
+    async def _step(self, work: Work) -> None:
+        await self._ctx.step(self._steps[work["step"]], argument_of(work))
+
+    async def _sleep(self, work: Work) -> None:
+        await self._ctx.sleep(work["ms"] / 250)
+
+    async def _map(self, work: Work) -> None:
+        count, ms = (3, 450) if work["step"] == "slow_thread" else (2, work["ms"])
+        items = [{**argument_of(work), "label": f"{work['label']} {number}", "ms": ms} for number in range(count)]
+        await self._ctx.map({**self._steps, **self._workflows}[work["step"]], items, **work["options"])
+
+    async def _start(self, work: Work) -> None:
+        await self._ctx.start(self._workflows[work["step"]], argument_of(work))
+
+    async def _run(self, work: Work) -> None:
+        with suppress(ChildFailedError):
+            await self._ctx.run(self._workflows["sim.part"], work["inner"])
+
+    async def _gather(self, work: Work) -> None:
+        await self._ctx.gather(*map(self._do, work["inner"]), **work["options"])
+
+    async def _first(self, work: Work) -> None:
+        await self._ctx.first(self._do(work["inner"][0]), self._sleep(work))
+
+    async def _host(self, work: Work) -> None:
+        async def framework() -> None:
+            await asyncio.gather(
+                self._ctx.host(self._do(work["inner"][0]), **work["options"]), self._do(work["inner"][1])
+            )
+
+        await self._ctx.host(framework())
+
+    async def _wait_for_approval(self, work: Work) -> None:
+        if work["in_child"]:
+            await self._ctx.run(self._workflows["sim.part"], [{**work, "kind": "sign"}])
+        else:
+            await self._sign(work)
+        await self._effect(f"prepare {work['label']}")
+        await self._effect(f"pay {work['label']}")
+
+    async def _sign(self, work: Work) -> None:
+        (await self._ctx.wait_for_approval(f"pay {work['label']}", **request_options(work["options"]))).require()
+
+    async def _wait_for_input(self, work: Work) -> None:
+        await self._ctx.wait_for_input(f"count {work['label']}", int, **request_options(work["options"]))
+
+    async def _wait_for_message(self, work: Work) -> None:
+        await self._ctx.wait_for_message("news" if "key" in work["options"] else "note", str, **work["options"])
+
+    async def _wait_for_call(self, work: Work) -> None:
+        call = await self._ctx.wait_for_call("add", str, **work["options"])
+        self._ledger.read_calls.add(call.value)
+        await self._effect(f"reserve {work['label']}", ms=work["ms"])
+        self._items.append(call.value)
+        call.reply(self._number)
+
+    async def _continue_with(self, work: Work) -> None:
+        async def roll_over() -> None:
+            await self._ctx.sleep(0.15 if work["beside"] else 0)
+            self._leave()
+            await self._ctx.continue_with(self._rest, self._items, self._number + 1)
+
+        await self._ctx.gather(roll_over(), *map(self._do, work["beside"]))
+
+
+def argument_of(work: Work) -> Work:
+    """Return what the step or task of an operation gets."""
+    return {name: work[name] for name in ("label", "ms", "failures")}
+
+
+def request_options(drawn: dict[str, Any]) -> dict[str, Any]:
+    """Complete the drawn options of a request with those that they need. Olaf, the operator, may never answer."""
+    options = {"not_by": ["olaf"], **drawn}
+    if drawn.keys() & {"escalate", "escalate_to"}:
+        options = {"approvers": ["ann", "bob"], "escalate": 0.1, "escalate_to": ["cleo"], **options}
+    if "edit" in drawn:
+        options.setdefault("payload", {})
+    if "config" in drawn:
+        options["config"] = ApprovalConfig(**drawn["config"])
+    return options

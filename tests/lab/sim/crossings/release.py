@@ -1,0 +1,137 @@
+"""The code of a world: steps, tasks and workflows with drawn options, in two releases that do not match."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
+from tests.lab.sim.crossings.ledger import Ledger
+from tests.lab.sim.crossings.operations import Chapter, Work
+from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS, Draw
+from tests.lab.sim.crossings.rules import TASKS
+
+ROOTS = ("sim.order", "sim.letter")
+IN_STEPS: dict[str, Callable[[CurrentStep], None]] = {
+    "current_step.spend": lambda current: current.spend(usd=0.6, tokens=60),
+    "current_step.send": lambda current: current.send("word"),
+    "current_step.log": lambda current: current.log("at work"),
+    "current_step.report_progress": lambda current: current.report_progress(1, 2),
+}
+HOOKS = ("hook.on_start", "hook.around_step")
+BUSY_LOOP = "event.busy_loop"
+
+
+class Code:
+    """Defines and registers the code of a world.
+
+    Attributes:
+        steps: by name. Only `plain` has no drawn options.
+        tenant: the label that the start hook gives.
+    """
+
+    def __init__(self, ledger: Ledger, draw: Draw) -> None:
+        self._ledger, self._draw, self._world = ledger, draw, ledger.world
+        self._releases: dict[int, dict[str, Workflow[..., Any]]] = {}
+        self._blocks = 2 * (BUSY_LOOP in draw.features)
+        self.tenant = "a"
+        self.steps = {"plain": step(name="plain")(self._function({}, [], is_async=True))}
+        for name, without in (("retried", "at_most_once"), ("once", "retry"), ("thread", self._one_of_two())):
+            options = draw.options("step", without=(without,), share=0.9)
+            function = self._function(options, draw.take_used(), is_async=name != "thread")
+            self.steps[name] = step(name=name, **options)(function)
+        self.steps["slow_thread"] = step(name="slow_thread")(self._function({}, [], is_async=False))
+        for name, without in zip(TASKS, draw.chance.sample(("at_most_once", "retry"), 2), strict=True):
+            self._draw_definition(name, "task", without)
+        for name in (*ROOTS, "sim.part"):
+            self._draw_definition(name, "workflow")
+        if "hook.on_start" in draw.features:
+            on_start(lambda started: {"tenant": self.tenant})
+        if "hook.around_step" in draw.features:
+            around_step(self._around)
+
+    def _one_of_two(self) -> str:
+        return self._draw.chance.choice(("at_most_once", "retry"))
+
+    def _around(self, current: CurrentStep) -> Iterator[None]:
+        self._ledger.note(current.run_id, "hook.around_step")
+        yield
+
+    def _draw_definition(self, name: str, owner: str, *without: str) -> None:
+        has_ticks = name in (TASKS[0], ROOTS[0])
+        options = self._draw.options(owner, without=without if has_ticks else (*without, "schedule", "zone"), share=0.8)
+        if "zone" in options:
+            options.setdefault("schedule", "* * * * *")
+        self._ledger.definitions[name] = options, self._draw.take_used()
+
+    def release(self, number: int) -> dict[str, Workflow[..., Any]]:
+        """Return the workflows and tasks of a release by name. Releases differ in an argument of the first step."""
+        if number not in self._releases:
+            found = self._releases[number] = {}
+            for name, (options, _) in self._ledger.definitions.items():
+                given = {**options, "version": str(number + 1)} if "version" in options else options
+                if name in TASKS:
+                    found[name] = task(name=name, **given)(self._function(options, [], is_async=name == TASKS[0]))
+                else:
+                    found[name] = workflow(name=name, **given)(self._body(number))
+                found[name].code = str(number + 1)  # stands for the digest of an edited source file
+        return self._releases[number]
+
+    def _body(self, number: int) -> Any:
+        async def body(ctx: Context, work: Any = None, items: Any = None, chapter: int = 0) -> Any:
+            await Chapter(ctx, self._ledger, self.steps, self._releases[number], items, chapter).run(work or [], number)
+
+        return body
+
+    def _function(self, options: dict[str, Any], features: list[str], *, is_async: bool) -> Any:
+        # Steps are told apart by what their closures hold, so they hold only this function.
+        _BEGIN[:] = [self._begin]
+        once, is_timed, used = "at_most_once" in options, "timeout" in options, tuple(features)
+
+        async def on_the_loop(work: Any = None) -> str:
+            end = _BEGIN[0](work or {"label": "tick"}, used, once, is_timed, False)
+            if work and work.get("ms"):
+                await asyncio.sleep(work["ms"] / 1_000)
+            return end()
+
+        def in_a_thread(work: Any = None) -> str:
+            return _BEGIN[0](work, used, once, is_timed, True)()
+
+        return on_the_loop if is_async else in_a_thread
+
+    def _begin(
+        self, work: Work, features: tuple[str, ...], once: bool, is_timed: bool, in_thread: bool
+    ) -> Callable[[], str]:
+        """Begin an effect, and return the function that ends it."""
+        ledger, world, label = self._ledger, self._world, work["label"]
+        current: Any = current_step()
+        node, where = world.turning, (current.run_id, current.position)
+        assert node is not None
+        ledger.begins(*where, label, current.idempotency_key, once=once)
+        ledger.in_time.discard(where)
+        ledger.note(current.run_id, *features)
+        for feature, use in IN_STEPS.items():
+            if feature in self._draw.features and "ms" in work:
+                use(current)
+                ledger.note(current.run_id, feature)
+        if in_thread and not is_timed:
+            node.loop.thread_s = work.get("ms", 0) / 1_000
+            ledger.has_slow_threads |= current.name == "slow_thread"
+
+        def end() -> str:
+            ledger.tries[label] += 1
+            if ledger.tries[label] <= work.get("failures", 0):
+                raise ConnectionError(label)
+            if node.wall_us - current.started_at < STEP_TIMEOUT_MS * 1_000:
+                ledger.in_time.add(where)
+            if in_thread and self._blocks:
+                self._blocks -= 1
+                node.loop.call_soon(node.stop, STEP_TIMEOUT_MS * 1_200)  # as a slow plain callback does
+                ledger.note(current.run_id, BUSY_LOOP)
+            return f"did {label}"
+
+        return end
+
+
+_BEGIN: list[Callable[..., Callable[[], str]]] = []

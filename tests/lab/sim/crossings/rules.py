@@ -1,0 +1,260 @@
+"""The rules that hold where features cross. Each function returns a sentence if its rule is broken.
+
+They judge by effects, events and what callers were told, and call none of the product's own predicates.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from itertools import takewhile
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.state import Event
+from tests.lab.sim.account import NOTICED_US
+from tests.lab.sim.crossings.runs import Asked, Run
+from tests.lab.sim.node import Node
+
+if TYPE_CHECKING:
+    from tests.lab.sim.crossings.ledger import Ledger
+
+TASKS = ("sim.job", "sim.chore")
+_EXPECTED_ERRORS = {
+    *("ConnectionError", "StepFailedError", "StepTimedOutError", "PartialFailureError"),
+    *("ChildFailedError", "RunTimedOutError"),
+}
+_WARNINGS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'warning'"
+
+
+def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked | None) -> str | None:
+    """Apply the rules that an event can break."""
+    match event.type:
+        case "run.cancelled":
+            return _skipped_cleanup(ledger, run)
+        case "run.failed" if run.source is not None and "cannot retry because" in data["message"]:
+            ledger.world.mark("two retries wanted one child run")
+        case "run.failed" if data["type"] not in _EXPECTED_ERRORS:
+            return f"{run} failed with {data['type']}, which its code does not raise: {data['message']}"
+        case "run.mismatched" if data["key"] != "1":  # releases differ only in their first step
+            return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
+        case "step.failed" | "step.retrying":
+            return _false_timeout(ledger, run, event, data.get("error", data))
+        case "child.completed" if data["status"] == "cancelled" and not run.is_cancelling:
+            ledger.orphaned.append((run, ledger.books.runs[data["runId"]].cancelled_by))
+        case "request.opened" if asked is not None:
+            return _needless_question(ledger, asked) or _unnamed_rejection(ledger, asked)
+        case "request.completed" if asked is not None and asked.kind == "approval" and data["approved"]:
+            ledger.books.approvals[asked.prompt].add(asked.id)
+            return _wrong_approval_by_timeout(ledger, asked) if asked.outcome == "expired" else None
+    return None
+
+
+def repeated(run: Run, label: str, *, once: bool) -> str | None:
+    """A committed step does not run again, and an at-most-once step runs again only if somebody says so."""
+    asked = [one for one in run.requests.values() if one.reason in ("interrupted", "uncertain")]
+    if label in run.done and label != "greet" and not any(one.reason == "uncertain" for one in asked):
+        return f"effect {label} of {run} began although its result was committed"
+    if once and run.begun[label] > len(asked) and "run.retrying" not in run.seen:
+        return f"the at-most-once effect {label} of {run} began again, and nobody was asked"
+    return None
+
+
+# ------------------------------------------------------------------ nothing begins while it is held
+
+
+def _holds(ledger: Ledger, run: Run) -> Iterator[tuple[str, int]]:
+    """Yield what holds a run, and since when."""
+    for one in takewhile(lambda one: not one.is_final, run.ancestry):
+        if (pause := ledger.books.pause_of(one)) is not None:
+            yield f"the pause of its {pause[0]}" if one is run else f"the pause of an ancestor's {pause[0]}", pause[1]
+    resumed_us = 0
+    for one in run.ancestry:
+        if one.is_cancelling or one.is_final:
+            return  # a cancel ends the pause, so that the cleanup can run
+        whose = "its" if one is run else "an ancestor's"
+        yield from ((f"{whose} gate", asked.opened_us) for asked in one.open_requests if asked.is_gate)
+        if one.paused_us is not None and one.paused_us > resumed_us:
+            yield f"{whose} pause", one.paused_us
+        resumed_us = max(resumed_us, one.resumed_alone_us)  # a person may resume a child on its own
+
+
+def begun_while_held(ledger: Ledger, node: Node, run: Run, label: str) -> str | None:
+    """No step begins after a pause, gate, expiry, shutdown or end of which its worker must have heard."""
+    holds = list(_holds(ledger, run))
+    if node in ledger.stopping:
+        holds.append(("its worker's shutdown", ledger.stopping[node]))
+    if run.is_final:
+        holds.append(("its end", run.seen[f"run.{run.status}"]))
+    if run.workflow in TASKS and run.expires_us is not None and not run.begun and not _may_have_begun(ledger, run):
+        holds.append(("its expiry", run.expires_us))
+    for what, since_us in holds:
+        if ledger.world.now_us - max(since_us, node.stopped_us) > NOTICED_US:
+            return f"effect {label} of {run} began {(ledger.world.now_us - since_us) // 1_000} ms after {what}"
+    return None
+
+
+def _may_have_begun(ledger: Ledger, run: Run) -> bool:
+    """Whether a crash or a failed commit keeps the engine from knowing that a step has not begun."""
+    return ledger.has_failed_commits or any("run.recovered" in one.seen for one in run.lineage)
+
+
+def wrong_slot(ledger: Ledger, run: Run) -> str | None:
+    """A held run takes no slot, and no slot is given twice."""
+    for what, since_us in _holds(ledger, run):
+        if since_us < ledger.world.now_us:
+            return f"{run} took a slot during {what}"
+    taken = len(holders(ledger, run))
+    return f"{taken} runs have a slot of {run.line}" if taken > ledger.slots else None
+
+
+def holders(ledger: Ledger, run: Run) -> list[Run]:
+    """Return the runs that hold the slots which a run needs. A child whose ancestor has one needs none."""
+    if run.line is None or run.line.endswith("+"):
+        return []
+    return [one for one in ledger.unfinished() if one.line == run.line and one.has_slot]
+
+
+def blockers(ledger: Ledger, run: Run) -> list[tuple[Run, object]]:
+    """If a run waits only for holders that are paused or whose cleanup needs attention, return each with its hold."""
+    found = [
+        (one, one.paused_us or ledger.books.pause_of(one) or (one.is_cancelling and one.open_requests))
+        for one in holders(ledger, run)
+    ]
+    is_waiting = not (run.has_slot or run.is_final or run.open_requests or any(_holds(ledger, run)))
+    return [*found] if is_waiting and len(found) == ledger.slots and all(hold for _, hold in found) else []
+
+
+def _needless_question(ledger: Ledger, asked: Asked) -> str | None:
+    run = asked.run
+    if asked.reason != "interrupted" or _may_have_begun(ledger, run):
+        return None
+    if any(asked.position in one.positions for one in run.lineage):
+        return None
+    return f"{run} asks about the interrupted step {asked.position}, which never began"
+
+
+# ------------------------------------------------------------------ a cancel runs its cleanup, or asks
+
+
+def _skipped_cleanup(ledger: Ledger, run: Run) -> str | None:
+    if "charge" not in run.done or not run.begun["charge"] or run.begun["refund"] or run.has_left:
+        return None
+    for one in run.ancestry:
+        ((stored,),) = ledger.world.rows("SELECT policy FROM runs WHERE id = ?", one.id)
+        options = parse_policy(stored)
+        if one.id in ledger.forced or not options.graceful:
+            return None
+        if one is run and (one.is_cancelling or "run.timed-out" in one.seen):
+            # The time for a cleanup counts from the last claim, and stands still while the run asks.
+            began_us = max(one.seen.get("run.cancelling") or one.seen["run.timed-out"], one.seen["run.claimed"])
+            is_late = ledger.world.now_us - began_us >= options.graceful_timeout_ms * 1_000 - NOTICED_US
+            if is_late and one.seen.get("run.mismatched", 0) < began_us:
+                return None
+    why = " after a deploy" if "run.mismatched" in run.seen else " after a retry" if "run.retrying" in run.seen else ""
+    return f"{run} was cancelled by {run.cancelled_by}{why}, and ended charged and not refunded"
+
+
+# ------------------------------------------------------------------ a bulk action equals the single ones
+
+
+def wrong_bulk(
+    ledger: Ledger, by: str, results: dict[str, str | None], due: list[Run], matching: list[Run], limit: int | None
+) -> str | None:
+    """Judge a bulk action by the error code, or None, that it returned for each run.
+
+    Args:
+        due: the runs that matched its filter and allowed the action from its start to its end.
+        matching: the runs that may have matched at some instant.
+    """
+    if strays := results.keys() - {run.id for run in matching}:
+        return f"{by} acted on {sorted(strays)}, which its filter leaves out"
+    if limit is not None:
+        done = sum(code is None for code in results.values())
+        return f"{by} with limit={limit} acted on {done} runs" if done > limit else None
+    for run, canceller in ledger.orphaned:
+        if canceller == by and results.get(run.id, "") in (None, "invalid-transition"):
+            return f"{by} reached a child before its parent, so {run} took its failure path"
+    return next((f"{by} left out {run}, which matches its filter" for run in due if run.id not in results), None)
+
+
+# ------------------------------------------------------------------ a restore holds all that moves by itself
+
+
+def repeated_after_restore(ledger: Ledger, run: Run, label: str) -> str | None:
+    """An effect that the restore has forgotten happens again only after a person has acted on its family."""
+    if (run.family, label) not in ledger.lost or run.family in ledger.touched:
+        return None
+    what = "a tick" if " " in run.family else "a cleanup" if run.is_cancelling else "in line" if run.line else "free"
+    return f"effect {label} of {run}, {what}, happened again after a restore, and nobody was asked"
+
+
+# ------------------------------------------------------------------ a step that returned in time has succeeded
+
+
+def _false_timeout(ledger: Ledger, run: Run, event: Event, error: dict[str, Any]) -> str | None:
+    if error.get("type") == "StepTimedOutError" and (run.id, event.position) in ledger.in_time:
+        return f"step {event.position} of {run} returned in time, and was declared timed out"
+    return None
+
+
+# ------------------------------------------------------------------ no reply is forgotten
+
+
+def forgotten_replies(ledger: Ledger) -> Iterator[str]:
+    """What a caller was told has been added is in the arguments of the next chapter."""
+    for run, chapter, value in ledger.books.replies:
+        for given in run.inputs:
+            if given.get("chapter") == chapter + 1 and value not in given["items"] and "run.retrying" not in run.seen:
+                yield f"{run} answered {value}, and its next chapter got only {given['items']}"
+
+
+# ------------------------------------------------------------------ a decision counts once
+
+
+def unapproved_payment(ledger: Ledger, run: Run, label: str) -> str | None:
+    """Each payment has an approval of its own. The operator who forks and retries may approve none."""
+    paid, approved = len(ledger.books.payments[label]), len(ledger.books.approvals[label])
+    if paid > approved:
+        return f"{run}, a {run.origin or 'first run'}, made payment {paid} on {approved} approvals ({label})"
+    return None
+
+
+def _rejection_before(asked: Asked) -> Asked | None:
+    """Return the rejection that ended the run which this one retries, if the request asks the same again."""
+    source = asked.run.source
+    if asked.run.origin != "retry" or source is None:
+        return None
+    same = [one for one in source.requests.values() if one.prompt == asked.prompt]
+    return same[-1] if same and same[-1].outcome == "rejected" else None
+
+
+def _unnamed_rejection(ledger: Ledger, asked: Asked) -> str | None:
+    if (rejection := _rejection_before(asked)) is None:
+        return None
+    ((message, by_timeout),) = ledger.world.rows("SELECT message, auto_approve FROM requests WHERE id = ?", asked.id)
+    if by_timeout:
+        return f"{rejection.closed_by} rejected {rejection.id}, and a timeout can approve its retry {asked.id}"
+    if str(rejection.closed_by) not in (message or ""):
+        return f"request {asked.id} does not name the rejection of {rejection.id}"
+    return None
+
+
+def _wrong_approval_by_timeout(ledger: Ledger, asked: Asked) -> str | None:
+    if asked.id in ledger.lost_requests:
+        return f"request {asked.id} was open at the backup, and a timeout approved it after the restore"
+    if (rejection := _rejection_before(asked)) is not None:
+        return f"{rejection.closed_by} rejected {rejection.id}, and a timeout approved its retry {asked.id}"
+    return None
+
+
+def dropped_answers(ledger: Ledger) -> Iterator[str]:
+    """If a run completes without an answer that was accepted, its log and the request say so."""
+    for run in ledger.runs():
+        for asked in run.requests.values():
+            is_answered = asked.kind in ("approval", "input") and asked.outcome in ("approved", "rejected", "answered")
+            if run.status == "completed" and is_answered and asked.position and not asked.is_delivered:
+                ledger.world.mark("an answer was not used")
+                ((message,),) = ledger.world.rows("SELECT message FROM requests WHERE id = ?", asked.id)
+                if not message or asked.id not in json.dumps(ledger.world.rows(_WARNINGS, run.id)):
+                    yield f"the answer to {asked.id} ({asked.prompt}) was accepted and dropped without a word"

@@ -1,0 +1,183 @@
+"""What the ledger knows of runs and requests, from their events and from the effects of their steps."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+from typing import Any
+
+from osprotocol._lifecycle.state import Event, RunState
+
+
+@dataclass(eq=False)
+class Asked:
+    """A request, or a wait for a message or a call."""
+
+    id: str
+    run: Run
+    kind: str
+    prompt: str
+    position: str | None
+    reason: str | None
+    opened_us: int
+    outcome: str | None = None
+    closed_by: str | None = None
+    is_delivered: bool = False
+
+    @property
+    def is_gate(self) -> bool:
+        return self.position is None and self.prompt.startswith("gate")
+
+
+@dataclass(eq=False)
+class Run:
+    """One run. Instants are those of the world.
+
+    Attributes:
+        source: the run that it retries or forks; `origin` says which.
+        seen: when it last had an event of each type.
+        done: the position of each step that it has completed in this chapter, by the step's label.
+        begun: how often the effect with a label began in it; `positions` are those of their steps.
+        inputs: the arguments of each chapter.
+        has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
+    """
+
+    id: str
+    workflow: str
+    queue: str
+    labels: dict[str, str]
+    parent: Run | None
+    source: Run | None
+    origin: str | None
+    expires_us: int | None
+    line: str | None = None
+    worker: int | None = None
+    has_slot: bool = False
+    status: str = "pending"
+    paused_us: int | None = None
+    resumed_alone_us: int = 0
+    cancelled_by: str | None = None
+    has_left: bool = False
+    retries_until_us: int = 0
+    seen: dict[str, int] = field(default_factory=dict)
+    done: dict[str, str] = field(default_factory=dict)
+    begun: Counter[str] = field(default_factory=Counter)
+    positions: set[str] = field(default_factory=set)
+    inputs: list[dict[str, Any]] = field(default_factory=list)
+    requests: dict[str, Asked] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        return f"run {self.id} ({self.workflow})"
+
+    @property
+    def is_final(self) -> bool:
+        return self.status in ("completed", "failed", "cancelled")
+
+    @property
+    def is_cancelling(self) -> bool:
+        return "run.cancelling" in self.seen
+
+    @property
+    def ancestry(self) -> list[Run]:
+        """It and its ancestors, the root last."""
+        return [self, *(self.parent.ancestry if self.parent else ())]
+
+    @property
+    def lineage(self) -> list[Run]:
+        """It and the runs that it retries or forks, the original last."""
+        return [self, *(self.source.lineage if self.source else ())]
+
+    @property
+    def family(self) -> str:
+        """Names its family. A tick that is started again after a restore has the same name."""
+        root = self.ancestry[-1]
+        is_tick = "scheduled-at" in root.labels and root.source is None
+        return f"{root.labels['schedule']} {root.labels['scheduled-at']}" if is_tick else root.id
+
+    @property
+    def open_requests(self) -> list[Asked]:
+        return [] if self.is_final else [one for one in self.requests.values() if one.outcome is None]
+
+
+@dataclass
+class Books:
+    """All that a restore takes back to the instant of its backup.
+
+    Attributes:
+        paused: since when a queue or workflow is paused for certain; None while a pause or resume is unconfirmed.
+        approvals: the ids of the requests that approved a payment, by its label.
+        payments: the idempotency keys under which it was made.
+        replies: for each call that was answered, its run, the chapter that answered, and its value.
+    """
+
+    runs: dict[str, Run] = field(default_factory=dict)
+    paused: dict[tuple[str, str], int | None] = field(default_factory=dict)
+    approvals: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    payments: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    replies: list[tuple[Run, int, str]] = field(default_factory=list)
+
+    def add(self, state: RunState, default_queue: str) -> Run:
+        """Enter a run that has just been accepted."""
+        origin = json.loads(state.origin or "{}")
+        parent, source = self.runs.get(state.parent_id or ""), self.runs.get(origin.get("runId", ""))
+        queue, labels = state.queue or default_queue, json.loads(state.labels)
+        run = Run(state.id, state.workflow, queue, labels, parent, source, origin.get("kind"), state.expires_at)
+        self.runs[run.id] = run
+        return run
+
+    def pause_of(self, run: Run) -> tuple[str, int] | None:
+        """Return whether the queue or the workflow of a run is paused for certain, and since when."""
+        for kind, name in (("queue", run.queue), ("workflow", run.workflow)):
+            if (since := self.paused.get((kind, name))) is not None:
+                return kind, since
+        return None
+
+
+def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
+    """Enter an event of a run. Return the run's own request that it is about, if any."""
+    run.seen[event.type] = now_us
+    if event.status is not None:
+        run.status = event.status.value
+    match event.type:
+        case "run.started" | "run.continued":
+            run.inputs.append(data)
+            run.done, run.has_left = {}, False
+        case "run.paused":
+            run.paused_us = now_us
+        case "run.resumed":
+            run.paused_us = None
+            if not data["by"].startswith("run:"):
+                run.resumed_alone_us = now_us
+        case "run.cancelling" | "run.cancelled":
+            run.paused_us, run.cancelled_by = None, run.cancelled_by or data["by"]
+        case "run.retrying":
+            run.has_left, run.retries_until_us = False, now_us + 150_000
+        case "step.retrying":
+            run.retries_until_us = data["until"]
+        case "step.completed" if isinstance(data, str):
+            run.done[data.removeprefix("did ")] = event.position or ""
+        case _ if event.type.startswith("request."):
+            return _follow_request(run, event, data, now_us)
+    return None
+
+
+def _follow_request(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
+    if event.type == "request.completed":
+        asked = next((one for one in reversed(run.requests.values()) if one.position == event.position), None)
+        if asked is not None:
+            asked.is_delivered = True
+        return asked
+    name = data["requestId"]
+    if event.type == "request.opened" and run.id in name:  # a retry or fork also has copies of its source's events
+        run.requests[name] = Asked(name, run, data["kind"], data["prompt"], event.position, None, now_us)
+    if (asked := run.requests.get(name)) is None:
+        return None
+    if event.type == "request.closed":
+        asked.outcome, asked.closed_by = data["outcome"], data.get("by")
+    elif event.type == "request.reopened":
+        asked.outcome = None
+    elif event.type == "request.reused":
+        asked.position = event.position
+        run.requests[name] = run.requests.pop(name)
+    return asked
