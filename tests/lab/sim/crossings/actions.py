@@ -199,7 +199,7 @@ async def _in_bulk(office: Office, action: str, example: Run, allows: Callable[[
 
 
 async def _cancel_many(office: Office) -> None:
-    await office.nap(0, 10 * len(office.draw.features))  # it leaves few runs for the other features
+    await office.nap(0, len(office.draw.features) ** 2 / 20)  # it leaves few runs for the other features
     await _in_bulk(office, "cancel", await _parent(office), lambda run: not (run.is_final or run.is_cancelling))
 
 

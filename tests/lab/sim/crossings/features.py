@@ -67,7 +67,7 @@ _SHARES = (0.08, 0.35, 0.6, 0.85)
 """Worlds with few features let runs get far; those with many make many pairs meet."""
 _THEMES = (
     ("ctx.run", "client.cancel_many", "hook.on_start"),
-    ("ctx.run", "run.wait_for_approval", "run.wait_for_input", "run.pause", "ctx.sleep"),
+    ("ctx.run", "run.wait_for_approval", "run.wait_for_input"),
     ("ctx.run", "ApprovalConfig.auto_approve_on_timeout", "run.fork", "run.reject", "run.retry.again"),
     ("ctx.run", "event.deploy", "run.cancel", "Timeout.ms", "Timeout.on_timeout"),
     ("Limit.name", "task.limit", "client.pause_workflow", "client.pause_queue", "client.start_many"),

@@ -6,6 +6,7 @@ import copy
 import json
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from osprotocol._store.interface import CommitBatch
@@ -21,7 +22,7 @@ _WAITS_FOR_RATE = """
 SELECT 1 FROM runs WHERE rtrim(line, '+') = rtrim(?, '+') AND placed_at IS NULL AND ended_at IS NULL
 AND retry_at IS NOT NULL AND due_at IS NOT NULL
 """
-_BATCH_US = 30_000
+_BATCH_US = 40_000
 """A small batch of a bulk action takes as long as a full one, so that workers act between two of them."""
 
 
@@ -32,7 +33,7 @@ class Ledger(Watcher):
         definitions: the options and the features of each workflow and task.
         forced: the runs that somebody may have cancelled without cleanup.
         in_time: the tries that returned within their timeout, as run and position.
-        orphaned: the parents that learned that a child was cancelled before they were, each with who cancelled it.
+        orphaned: the parents whose child was cancelled before they were, each with who cancelled it.
         lost: the effects between the backup and its restore, as family and label.
         lost_requests: the ids of the requests that were open at the backup that was restored.
         touched: the families that a person has acted on since the restore.
@@ -93,7 +94,7 @@ class Ledger(Watcher):
         self._since_backup.add((run.family, label))
 
     def committed(self, node: Node, group: CommitBatch) -> None:
-        placed = []
+        placed, cancelled = [], []
         for key, change in sorted(group.changes.items()):
             state = change.state
             if change.events and change.events[0].type == "run.started":
@@ -112,6 +113,8 @@ class Ledger(Watcher):
                     self.meetings.share("worker", node.number, run)
                 elif event.type == "step.started":
                     self.on_intent(node)
+                elif event.type in ("run.cancelling", "run.cancelled"):
+                    cancelled.append(run)
                 elif event.type == "run.placed":
                     placed.append(run)
                 elif event.type == "request.opened" and asked is not None and asked.kind == "attention":
@@ -120,9 +123,12 @@ class Ledger(Watcher):
                     self.world.mark(f"attention: {asked.reason}")
                 self.report(rules.wrong_event(self, run, event, data, asked))
         self.report(*(rules.wrong_slot(self, run) for run in placed))
+        for run in cancelled:
+            if run.parent is not None and not (run.parent.is_final or run.parent.is_cancelling):
+                self.orphaned.append((run.parent, run.cancelled_by))
         super().committed(node, group)
         if self.bulk_actions[node] and group.changes:
-            node.hold(_BATCH_US)
+            self.world.after(0, partial(node.hold, _BATCH_US))  # also if a thread has made the commit
 
     def look_at_places(self, group: CommitBatch) -> None:
         """`rules.wrong_slot` knows the limits of this world."""

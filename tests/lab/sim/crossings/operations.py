@@ -36,6 +36,8 @@ def draw_programs(draw: Draw, count: int) -> list[list[Work]]:
     """Deal every operation that the world may use, and each of its steps, to one of so many programs."""
     kinds = [kind for kind in KINDS if f"ctx.{kind}" in draw.features]
     deck = [draw_work(draw, kind) for kind in kinds] + [{**draw_work(draw, "step"), "step": name} for name in _STEPS]
+    if "run" in kinds and len(kinds) < 6:
+        deck += [draw_work(draw, "run") for _ in range(3)]
     if "ctx.map.finish" in draw.features:
         deck.append(draw_work(draw, "map", finishes=True))
     while sum(work["kind"] not in _IMMEDIATE for work in deck) < 2.5 * count:

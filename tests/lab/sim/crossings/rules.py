@@ -40,8 +40,6 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
         case "step.failed" | "step.retrying":
             return _false_timeout(ledger, run, event, data.get("error", data))
-        case "child.completed" if data["status"] == "cancelled" and not run.is_cancelling:
-            ledger.orphaned.append((run, ledger.books.runs[data["runId"]].cancelled_by))
         case "request.opened" if asked is not None:
             return _needless_question(ledger, asked) or _unnamed_rejection(ledger, asked)
         case "request.completed" if asked is not None and asked.kind == "approval" and data["approved"]:
@@ -174,7 +172,7 @@ def wrong_bulk(
         return f"{by} with limit={limit} acted on {done} runs" if done > limit else None
     for run, canceller in ledger.orphaned:
         if canceller == by and results.get(run.id, "") in (None, "invalid-transition"):
-            return f"{by} reached a child before its parent, so {run} took its failure path"
+            return f"{by} reached a child before its parent, so {run} can take its failure path"
     return next((f"{by} left out {run}, which matches its filter" for run in due if run.id not in results), None)
 
 

@@ -157,7 +157,7 @@ class Crossing:
 
     async def _try(self, feature: str, job: _Job, office: Office) -> None:
         """Do something after a while, and again if it did not come about."""
-        await office.nap(50, self._chance.choice((300, 300, 1_200)))
+        await office.nap(50, self._chance.choice((300, 300, 10 * len(self._draw.features))))  # small worlds end early
         for _ in range(_TRIES):
             if any(feature in happened for happened in self.ledger.meetings.features_by_run.values()):
                 return
