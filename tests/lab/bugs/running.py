@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.lab.bugs.shape import Bug, Cases, Node
 
-_WORKER, _STEPS = "_engine/worker/worker.py", "_runtime/operations/steps.py"
+_WORKER, _STEPS = "_engine/worker/worker.py", "_runtime/operations/step_start.py"
 _MEMBERSHIP, _BODY = "_engine/worker/membership.py", "_runtime/operations/context.py"
 _SENTENCE = "tests/conformance/test_embedded.py::test_the_embedded_engine_keeps_the_sentence[{}-{}]"
 
@@ -13,8 +13,8 @@ BUGS = (
         "an effect begins before what came before it is durable",
         "after a crash an effect is there of a run that has not come that far",
         _STEPS,
-        "await attempt.pass_boundary(branch, durable=True)\n        if is_limited",
-        "await attempt.pass_boundary(branch, durable=False)\n        if is_limited",
+        "await attempt.pass_boundary(branch, durable=True)\n            if (error",
+        "await attempt.pass_boundary(branch, durable=False)\n            if (error",
         Cases("named_points", 1),
         r"began before the result of step \d+ was committed",
     ),
@@ -40,8 +40,8 @@ BUGS = (
         "an intent is not durable before its effect",
         "a payment that was declared at-most-once is made twice",
         _STEPS,
-        "await call.attempt.pass_boundary(call.branch, durable=True)",
-        "await call.attempt.pass_boundary(call.branch, durable=False)",
+        "durable=True, waits_if_held=False",
+        "durable=False, waits_if_held=False",
         Cases("named_points", 10),
         r"effect pay happened 2 times",
     ),
