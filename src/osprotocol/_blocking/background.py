@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import concurrent.futures.thread
+import os
 import sys
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -52,6 +53,7 @@ class _Shared:
         self.engine = engine_of(client)
         if self.engine.capabilities["callbacks"]:
             self.engine.callbacks.off_the_loop = _in_new_thread
+            self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
         if hasattr(self.engine, "store") and self.path is None:
             from osprotocol._blocking.direct import Direct  # a client over HTTP loads no engine
 
@@ -76,6 +78,11 @@ class _Shared:
     def is_in_sqlite(self) -> bool:
         """Whether another thread may be executing SQLite's code for it."""
         return self.path is not None and not (self.engine.writer.is_settled and self.engine.readers.is_idle)
+
+
+def _is_connected_to(target: Target) -> bool:
+    known = current.connected()
+    return known is not None and (known.target, known.process) == (target, os.getpid()) and known.loop.is_running()
 
 
 async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:

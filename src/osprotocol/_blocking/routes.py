@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from osprotocol._blocking.background import background, leaving_nothing
 from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
 from osprotocol._blocking.forks import no_fork
-from osprotocol._client.current import Connected, Target, connected
+from osprotocol._client.current import Connected, Target, callback_by_thread, connected
 from osprotocol._platform import is_uwsgi_master
 from osprotocol.client import Client
 from osprotocol.connect import target_of
@@ -76,9 +77,12 @@ class OwnRoute(Route):
 
     def direct(self) -> Direct | None:
         reject_workflow_code()
-        return None if is_uwsgi_master() else background().direct(self.target)
+        return None if is_uwsgi_master() or is_in_callback() else background().direct(self.target)
 
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+        if waits and is_in_callback():
+            advice = "use an 'async def' callback, or start a task that waits"
+            raise BlockingCallError("to wait in a plain callback, which holds the event loop that runs need", advice)
         with leaving_nothing() if is_uwsgi_master() else nullcontext(background()) as own:
             reject_own_loop(own.thread, "the blocking client")
             return Call(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
@@ -116,7 +120,7 @@ class ConnectedRoute(Route):
 
     def for_start(self) -> Route:
         """Return another route to the same runs if the loop stands still: it may be waiting for this thread."""
-        if self._known.target is None:
+        if self._known.target is None or is_in_callback():
             return self
         try:
             self._new_call(_nothing).wait(PATIENCE_S)
@@ -133,11 +137,23 @@ route_by_client: dict[object, Route] = {}
 """The connected clients that have a route of their own, as that of the pytest fixture."""
 
 
+def is_in_callback() -> bool:
+    """Return whether the caller is a plain callback on an event loop."""
+    return threading.get_ident() in callback_by_thread
+
+
+def has_virtual_time(known: Connected) -> bool:
+    """Return whether a client is one for tests, whose clock and ids a second connection would lack."""
+    return hasattr(known.client, "clock")
+
+
 def current_route() -> Route:
     """Return the route for a call that is made here and now."""
     reject_workflow_code()
     known = connected()
     if known is not None and not known.loop.is_closed():
+        if known.target is not None and is_in_callback() and not has_virtual_time(known):
+            return OwnRoute(known.target)
         if known.process == os.getpid() and known.loop.is_running():
             return route_by_client.get(known.client) or ConnectedRoute(known)
         if known.target is not None:  # inherited through a fork, or between two `run_until_complete`

@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from osprotocol._blocking.handles import BlockingExecution
-from osprotocol._blocking.routes import Route
+from osprotocol._blocking.routes import Route, has_virtual_time, is_in_callback
+from osprotocol._client.current import connected
 from osprotocol._client.engine_access import engine_of
 from osprotocol._run import Run
 from osprotocol.client import Client
@@ -35,12 +36,30 @@ class Starts:
 
     def store(self) -> Handles:
         """Store the runs, and return their handles."""
+        if is_in_callback() and not self.is_many and (known := connected()) and has_virtual_time(known):
+            return [self._queue(known.engine)]
         run, direct = self.runs[0], None if self.is_many else self.route.direct()
         if direct is not None and (started := direct.start(run.workflow, run._data, self.options)) is not None:
             handle = BlockingExecution(self.route, started.id, run.workflow)
             handle._started, handle._is_committed = (direct, started), True
             return [handle]
         return self.route.call(self._store_many if self.is_many else self._store_one)
+
+    def _queue(self, engine: Any) -> BlockingExecution[Any]:
+        """Store the run with the next commit of a test client."""
+        from osprotocol._engine.runs.start import accept  # a client over HTTP loads no engine
+
+        workflow = self.runs[0].workflow
+        start = engine.worker.starts.build(workflow, self.runs[0]._data, self.options, None, engine.person)
+        handle = BlockingExecution(self.route, start.id, workflow)
+
+        def add(transaction: Any) -> None:
+            state, is_new = accept(transaction, workflow, start, self.options)
+            handle._id = state.id  # its key may belong to an earlier run
+            engine.callbacks.remember_options(state.id, self.options if is_new else None)
+
+        engine.worker.tasks.spawn(engine.writer.execute(add))
+        return handle
 
     async def _store_one(self, client: Client) -> Handles:
         run = self.runs[0]._copy_for(engine_of(client))

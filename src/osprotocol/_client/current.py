@@ -25,6 +25,18 @@ class Target(NamedTuple):
         return "<target>"  # both may be secrets
 
 
+class CallbackCall(NamedTuple):
+    """A call of a plain callback on an event loop, which stands still meanwhile."""
+
+    option: str
+    function: Callable[..., Any]
+    run_id: str | None
+    since_s: float
+
+
+callback_by_thread: dict[int, CallbackCall] = {}
+
+
 class Connected(NamedTuple):
     """A connected client, and what another thread needs to call it."""
 

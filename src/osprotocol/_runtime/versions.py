@@ -28,6 +28,7 @@ class Definition(NamedTuple):
         is_served: its queue is one of the worker's.
         schedule: the rule and zone that it declares, if the worker stores schedules.
         is_target: the worker has selected it, or all workflows.
+        module: where it is defined; empty for an earlier release.
     """
 
     code: str
@@ -37,6 +38,7 @@ class Definition(NamedTuple):
     is_served: bool = True
     schedule: Sequence[str] | None = None
     is_target: bool = False
+    module: str = ""
 
 
 class Peer(NamedTuple):

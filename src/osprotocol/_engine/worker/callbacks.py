@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import threading
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
+from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
+from osprotocol._clock import monotonic_s
 from osprotocol._engine.worker.log_capture import run_of_callback
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
@@ -60,6 +63,8 @@ class Callbacks:
         self._runners: dict[str, asyncio.Task[None]] = {}
         self.off_the_loop: Callable[..., Awaitable[Any]] | None = None
         """Calls the plain functions, for a client whose loop serves many callers."""
+        self.is_secondary: Callable[[], bool] = lambda: False
+        """Whether another client of this process calls the functions of workflows, on its own loop."""
 
     def on_changes(self, changes: dict[int, Change]) -> None:
         """Queue the callbacks for committed changes."""
@@ -83,7 +88,7 @@ class Callbacks:
 
     def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
         is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
-        return workflow.options if workflow is not None and is_ours else None
+        return workflow.options if workflow is not None and is_ours and not self.is_secondary() else None
 
     @property
     def has_runs_with_functions(self) -> bool:
@@ -134,7 +139,12 @@ class Callbacks:
         elif django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
             function = django_connections.off_the_loop(function)
         try:
-            value = variables.run(function, *args)
+            run_id = None if state is None else state.id
+            callback_by_thread[threading.get_ident()] = CallbackCall(name, function, run_id, monotonic_s())
+            try:
+                value = variables.run(function, *args)
+            finally:
+                callback_by_thread.pop(threading.get_ident(), None)
             return await django_connections.released_async(variables, value) if inspect.isawaitable(value) else value
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             about = {} if state is None else {"run_id": state.id, "workflow": state.workflow}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import socket
 from collections.abc import Awaitable, Callable
@@ -19,7 +20,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._error_log import is_outage
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.versions import Definition, Peer
+from osprotocol._runtime.versions import Definition, Peer, known_in
 from osprotocol._store import restore
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import scalar
@@ -30,6 +31,7 @@ from osprotocol._values.json import encode
 from osprotocol.engine import acting
 from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
+_log = logging.getLogger("osprotocol")
 _TAKEOVER_S = 0.5
 _ALONE_S = 1.0
 _HEARTBEAT_US = 2 * US_PER_S
@@ -64,6 +66,7 @@ class Membership:
         self._abandoned = 0
         self._definitions: dict[str, Definition] = {}
         self._peer_facts: list[Any] = []
+        self._namesakes: set[tuple[str, str]] = set()
         self._living: list[Peer] = []
         self._revision: int | None = None
         self._is_checking = False
@@ -211,6 +214,20 @@ class Membership:
         if peer_facts != self._peer_facts:
             self._peer_facts = peer_facts
             self._worker.claimer.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
+            self._warn_of_namesakes(peers)
+
+    def _warn_of_namesakes(self, peers: list[Peer]) -> None:
+        declared = {(name, one.module) for peer in peers for name, one in known_in(peer.accepts).items()}
+        for name, theirs in sorted(declared - self._namesakes):
+            ours = self._definitions[name].module if name in self._definitions else ""
+            # One file has a shorter name when it runs as a script.
+            if ours and theirs and not (f".{ours}".endswith(f".{theirs}") or f".{theirs}".endswith(f".{ours}")):
+                self._namesakes.add((name, theirs))
+                _log.warning(
+                    "%r is declared in module %s here, and in %s by another worker, but both count as one workflow; "
+                    "unless it has only moved, rename one, or use one schema per application (on SQLite, one file)",
+                    *(name, ours, theirs),
+                )
 
     def before_start(self, workflow: str) -> None:
         """Publish a limit that was defined after the last check, so that it applies to the run that starts now."""

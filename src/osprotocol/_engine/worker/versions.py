@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
+from osprotocol._definition.callables import origin_of
 from osprotocol._engine.views.arguments import SECRETS_OF, secret_schema
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
@@ -32,8 +33,10 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
     schedule = workflow.schedule if worker.stores_schedules else None
     is_served, selected = worker.serves(workflow), worker.claimer.selected
     is_target = selected is None or workflow.name in selected
+    name, package = origin_of(workflow.function)
+    module = f"{package}.{name.partition('.')[0]}".lstrip(".")
     return Definition(
-        workflow.code, workflow._input_code, workflow.version, workflow.queue, is_served, schedule, is_target
+        workflow.code, workflow._input_code, workflow.version, workflow.queue, is_served, schedule, is_target, module
     )
 
 

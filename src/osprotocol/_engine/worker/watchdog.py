@@ -9,6 +9,7 @@ import traceback
 from typing import Any
 
 from osprotocol import _limits
+from osprotocol._client.current import callback_by_thread
 from osprotocol._clock import monotonic_s
 from osprotocol._engine.worker.worker import Worker
 
@@ -16,7 +17,7 @@ _log = logging.getLogger("osprotocol")
 
 
 class Watchdog:
-    """A thread that logs which step or workflow code blocks the event loop, and where."""
+    """A thread that logs which step, callback or workflow code blocks the event loop, and where."""
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
@@ -33,6 +34,17 @@ class Watchdog:
                 self._check(limit_s)
 
     def _check(self, limit_s: float) -> None:
+        call = callback_by_thread.get(self._loop_thread)
+        if call is not None:
+            if call.since_s != self._reported_since and monotonic_s() - call.since_s >= limit_s:
+                self._reported_since = call.since_s
+                name = getattr(call.function, "__qualname__", type(call.function).__name__)
+                message = (
+                    f"callback {call.option} ({name}) has blocked the event loop for over {limit_s:g} s at "
+                    f"{self._where()}; move the blocking code to a task, and start that with delay()"
+                )
+                _log.warning("run %s: %s", call.run_id, message, extra={"run_id": call.run_id})
+            return
         stall = self._worker.stall
         branch, since = stall.branch, stall.since
         step = None if branch is None else branch.step

@@ -43,6 +43,7 @@ class Branch:
     """
 
     __slots__ = (
+        "blocked_s",
         "cancelled_at",
         "code",
         "count",
@@ -80,6 +81,7 @@ class Branch:
         self.wait: Wait | None = None
         self.is_joining = False
         self.is_foreign = False
+        self.blocked_s: float | None = None  # how long its async step has held the loop since its timeout began
         self.is_withdrawn = False
         self.last_wait: tuple[int, int] | None = None
 

@@ -70,6 +70,8 @@ class Drive:
                 if error is not None:
                     continue
                 attempt.set_awaits_foreign(branch, True)
+            elif branch.blocked_s is not None:
+                branch.blocked_s += monotonic_s() - stall.since
             try:
                 yield awaited
                 error = None

@@ -76,6 +76,7 @@ class RunningStep(CurrentStep):
         find_key: set by an adapter whose idempotency keys do not follow its steps.
         awaited: the ids of the runs that its code waits for.
         slots: the pool of which it holds a slot; None on the event loop.
+        returned_at: when the function returned or raised in its thread or process, for its timeout.
         timeout_error: set when its timeout has expired.
     """
 
@@ -94,6 +95,7 @@ class RunningStep(CurrentStep):
         "position",
         "progress",
         "recorded_progress",
+        "returned_at",
         "run",
         "slots",
         "started_at",
@@ -126,6 +128,7 @@ class RunningStep(CurrentStep):
         self._cancelled: threading.Event | None = None
         self.awaited: dict[str, None] = {}
         self.slots: Slots | None = None
+        self.returned_at: int | None = None
         self.timeout_error: Exception | None = None
         self._spent = (0, 0)
         self._is_over = self._is_reporting = False
@@ -157,6 +160,9 @@ class RunningStep(CurrentStep):
         if self._cancelled is None:
             self._cancelled = threading.Event()
         return self._cancelled
+
+    def _note_return(self) -> None:
+        self.returned_at = self.run.worker.clock.now()
 
     def _note_wait(self, run_id: str, is_waiting: bool) -> None:
         if is_waiting:

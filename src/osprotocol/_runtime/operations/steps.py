@@ -295,18 +295,25 @@ def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     raise asyncio.CancelledError(call.attempt.state.cancel_reason or "cancelled")
 
 
+_LATE_US = 100 * US_PER_MS
+"""A timer that fires later than this has waited for a blocked loop."""
+
+
 class _TryTimer:
-    """The timeout of one try. It cancels the branch that waits for the step."""
+    """The timeout of one try. It cancels the branch that waits for the step, unless that returned in time."""
 
     def __init__(self, step: RunningStep, branch: Branch, ms: int) -> None:
         self.ms = ms
         self._step, self._branch = step, branch
         self._timer: Timer | None = None
+        self._due_at, self._may_extend = 0, step.slots is None
 
     def start(self) -> None:
         """Start the timer, as the function starts."""
         clock = self._step.run.worker.clock
-        self._timer = clock.call_at(clock.now() + self.ms * US_PER_MS, self._fire)
+        self._branch.blocked_s = 0.0
+        self._due_at = clock.now() + self.ms * US_PER_MS
+        self._timer = clock.call_at(self._due_at, self._fire)
 
     def cancel(self) -> None:
         """Stop the timer, as the try has ended."""
@@ -315,6 +322,13 @@ class _TryTimer:
             self._timer = None
 
     def _fire(self) -> None:
+        if self._step.returned_at is not None and self._step.returned_at <= self._due_at:
+            return
+        is_own_fault = (self._branch.blocked_s or 0) * 1_000 > self.ms / 2
+        if self._may_extend and not is_own_fault and self._step.run.worker.clock.now() - self._due_at > _LATE_US:
+            self._may_extend = False  # an async step cannot return while the loop is blocked
+            self.start()
+            return
         self._step.timeout_error = StepTimedOutError(self._step.run_id, self._step.name, self.ms)
         self._step.cancelled.set()
         assert self._branch.task is not None
@@ -350,7 +364,7 @@ async def _try(
             value = await awaited(variables, variables.run(definition.function, *args, **kwargs))
             value = value if type(value) in SCALARS else variables.run(definition.result.drain, value)
         else:
-            value = await _in_thread(call, variables, args, kwargs, started_at)
+            value = await _in_thread(call, variables, args, kwargs, current)
         if branch.is_withdrawn and not attempt.cancel_delivered:
             raise Withdrawn  # the step has caught its cancellation
         return definition.result.dump(value, partial(report_losses, attempt))
@@ -392,10 +406,10 @@ async def _in_process(
 
 
 async def _in_thread(
-    call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
+    call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], step: RunningStep
 ) -> Any:
     """Run a synchronous function in a thread. If the wait is cancelled, its result is recorded late and not used."""
-    attempt = call.attempt
+    attempt, started_at = call.attempt, step.started_at
     is_abandoned, is_cleanup = False, attempt.cancel_delivered
 
     def run() -> Any:
@@ -403,6 +417,7 @@ async def _in_thread(
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         thread = threading.get_native_id()
         attempt.worker.threads.busy_since[thread] = started_at
+        value = None
         try:
             value = variables.run(call.definition.function, *args, **kwargs)
             # A cursor belongs to its thread, and a generator may block.
@@ -412,6 +427,8 @@ async def _in_thread(
             # A future cannot carry it: it would silently end the awaiting coroutine.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
         finally:
+            if call.definition.options.timeout is not None and not isinstance(value, Coroutine):
+                step._note_return()
             del attempt.worker.threads.busy_since[thread]
             if not has_django and DJANGO in sys.modules:
                 close()  # the step itself has set Django up

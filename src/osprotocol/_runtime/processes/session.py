@@ -47,6 +47,8 @@ class CalledStep(Protocol):
     @property
     def _starters(self) -> tuple[str, ...]: ...
 
+    def _note_return(self) -> None: ...
+
     def _note_wait(self, run_id: str, is_waiting: bool) -> None: ...
 
     def callback_url(self, name: str) -> str: ...
@@ -168,6 +170,8 @@ class Session:
             self._on_loop(self._begin)
         elif kind in ("returned", "raised"):
             self._is_executing = False
+            if receiver is not None:
+                receiver.step._note_return()
             if self.is_stopped:
                 self.process.kill()
             self._on_loop(self._finish, event)
