@@ -55,19 +55,20 @@ async def refill_queues(writer: Writer) -> None:
 
     Survives a crash: the setting stays until all queues are done, and each worker that joins looks for it.
     """
-    version = await writer.execute(lambda transaction: scalar(transaction.rows("find_setting", _SKIPPED)))
-    queue = None if version is None else ""
+    found = dict(await writer.execute(lambda transaction: transaction.rows("find_two_settings", _SKIPPED, PAUSES)))
+    # A pass that begins during a pause may skip runs again, so it must leave the setting to a later one.
+    version = None if Pauses(found.get(PAUSES)) else found.get(_SKIPPED)
+    queue = "" if _SKIPPED in found else None
     while queue is not None:
         queue = await writer.execute(partial(_refill_some, version=version, after=queue))
 
 
-def _refill_some(transaction: Transaction, version: str, after: str) -> str | None:
+def _refill_some(transaction: Transaction, version: str | None, after: str) -> str | None:
     """Make this commit admit the runs of a batch of queues. Returns the queue to continue after."""
     if queues := [queue for (queue,) in transaction.rows("lines_with_queued_runs", after, _AT_ONCE)]:
         transaction.changed_queues.update(dict.fromkeys(queues, True))
         return str(queues[-1])
     transaction.lock(PAUSES)
-    is_over = not Pauses(scalar(transaction.rows("find_setting", PAUSES)))
-    if is_over and scalar(transaction.rows("find_setting", _SKIPPED)) == version:
+    if scalar(transaction.rows("find_setting", _SKIPPED)) == version:
         transaction.execute("forget_setting", _SKIPPED)
     return None
