@@ -94,6 +94,12 @@ class Recorded:
         return None if data["status"] == "completed" else {"terminal": is_decided(data)}
 
     @property
+    def was_withdrawn(self) -> bool:
+        """Whether it is a step or child run that was stopped because its caller no longer waited for it."""
+        data = decode(self.last.value) if self.failure else {}
+        return (data if self.kind == "step" else data.get("error") or {}).get("type") == "Withdrawn"
+
+    @property
     def is_tentative(self) -> bool:
         """Whether nothing depends on it: a step that has only failed, or a request whose answer no code saw."""
         begun = self.begun.type if self.begun is not None else ""

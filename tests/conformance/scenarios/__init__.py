@@ -36,6 +36,7 @@ _FILES = (
     "maps",
     "first",
     "hosting",
+    "hosted_retries",
     "stopping",
     "starting",
     "start_options",

@@ -85,7 +85,8 @@ class Review:
                 data = {"runId": _child_id(one), "repeat": "again" if one.completed is None else "fork"}
                 one.begun = (one.begun or one.last)._replace(type="child.started", value=encode(data))
                 one.completed, self.repeats_children = None, True
-        kept.set_aside(sorted(dropped), [at for at in behind(kept.recorded, dropped) if at not in dropped])
+        later = dict.fromkeys((*behind(kept.recorded, dropped), *kept.begun_after(dropped)))
+        kept.set_aside(sorted(dropped), [at for at in later if at not in dropped])
 
     def has_decisions(self, run: RunState) -> bool:
         """Return whether the outcome of a run rests on a decision that has to be made again."""

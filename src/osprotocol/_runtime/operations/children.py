@@ -12,7 +12,7 @@ from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
 from osprotocol._lifecycle.pauses import pause_for_children
-from osprotocol._lifecycle.positions import after
+from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments, arguments_digest
 from osprotocol._runtime.compat import first_release
@@ -176,6 +176,8 @@ class _ChildCall(RunCall):
                 self.attempt.throw(self.wait, error)  # it is still running, or it or a child of it was deleted
                 return
             self.id = run_id
+            if outcome == lost_outcome(run_id) and host_of(self.position):  # this caller has not withdrawn it
+                outcome = encode({**decode(outcome), "error": None})
             self.attempt.out.record(self.entry("child.started", encode({"runId": run_id})))
             self.finish(outcome)
 
