@@ -44,7 +44,7 @@ def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path |
 def _warn(query: Callable[..., object], marker: Period) -> None:
     """Put a warning on the open requests. Those that a timeout would approve wait for a person instead."""
     text = f"{_WARNING}: this request may have been answered and acted on since {to_iso(marker['at'])}."
-    query("warn_of_restore", text, f"{_WARNING}%", max(marker["at"], marker.get("newest", 0)))
+    query("warn_of_restore", text, f"%{_WARNING}%", max(marker["at"], marker.get("newest", 0)))
 
 
 def hold_unfinished_runs(transaction: Transaction) -> bool:
@@ -84,7 +84,7 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
     if run.updated_at >= backup_at and any(
         one.status in ("approved", "rejected", "answered")
         and (one.closed_at or 0) >= backup_at
-        and (one.message or "").startswith(_WARNING)
+        and _WARNING in (one.message or "")
         for one in transaction.requests(run.key)
     ):
         return False

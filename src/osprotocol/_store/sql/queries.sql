@@ -414,7 +414,7 @@ SELECT key FROM runs WHERE key > ? AND created_at <= ? AND ended_at IS NULL ORDE
 SELECT max(updated_at) FROM runs WHERE ended_at IS NULL;
 
 -- name: warn_of_restore
-UPDATE requests SET message = CAST(?1 AS TEXT) || coalesce(' ' || message, ''), auto_approve = 0,
+UPDATE requests SET message = coalesce(message || '. ', '') || CAST(?1 AS TEXT), auto_approve = 0,
 expires_at = CASE WHEN auto_approve = 0 THEN expires_at END
 WHERE status = 'open' AND topic IS NULL AND coalesce(message, '') NOT LIKE ?2 AND opened_at <= ?3;
 
