@@ -101,7 +101,9 @@ async def a_parent_waits_for_a_held_cleanup_only_its_own_time(h):
     execution = await _deploy(h, await h.start(parent), "fixed")
     await execution.cancel()
     await h.settle()
-    await h.advance(11)
+    await h.advance(9)
+    assert h.ledger == ["typo"]
+    await h.advance(2)
     assert (await h.status(execution), h.ledger) == ("cancelled", ["typo", "parent"])
     [request] = (await h.client.requests()).items
     await request.respond("accept")

@@ -87,7 +87,8 @@ def add_child(attempt: Attempt, position: str, name: str) -> None:
     since = attempt.replay.cancelled_at or attempt.worker.clock.now()
     straggler = Straggler(position, f"child run {name}", since + cleanup_us(attempt))
     attempt.stragglers[straggler] = None
-    attempt.answers[position] = lambda _: remove(attempt, straggler)
+    # It is also called when the child's cleanup is held.
+    attempt.answers[position] = lambda _: remove(attempt, straggler) if position in attempt.replay.answered else None
 
 
 def remove(attempt: Attempt, straggler: Straggler) -> None:
