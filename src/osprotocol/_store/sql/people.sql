@@ -36,11 +36,11 @@ SELECT name FROM quoted WHERE name IS NOT NULL;
 SELECT id FROM audit WHERE run = ? AND action = 'request.vote' LIMIT 1;
 
 -- name: requests_below_past_chapters
-WITH RECURSIVE below (key) AS (
+WITH RECURSIVE family (key) AS (
   SELECT key FROM runs r WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) AND {in_past_chapter}
-  UNION ALL SELECT r.key FROM runs r JOIN below b ON r.parent = b.key
+  UNION ALL SELECT r.key FROM runs r JOIN family f ON r.parent = f.key
 )
-SELECT {requests} FROM requests WHERE run IN (SELECT key FROM below) AND kind IN ('approval', 'input');
+SELECT {requests} FROM requests WHERE run IN (SELECT key FROM family) AND kind IN ('approval', 'input');
 
 -- name: children_of_call
 SELECT key FROM runs r WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) AND ended_at + 0 > 0 AND workflow || '' = ?
