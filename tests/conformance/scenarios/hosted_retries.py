@@ -3,7 +3,7 @@
 import asyncio
 
 from osprotocol import Retry, RunOptions, step
-from tests.conformance.scenarios.harness import Latch, Shaky
+from tests.conformance.scenarios.harness import CRASH, Latch, Shaky
 from tests.conformance.scenarios.scenario import scenario
 
 
@@ -43,9 +43,9 @@ def _child(h, *, cleans_up):
     return lambda ctx: ctx.run(child)
 
 
-@scenario(7)
+@scenario(7, CRASH)
 async def a_retry_asks_about_a_hosted_step_that_was_cut_off(h):
-    """It is at most once, and may have had its effect."""
+    """It is at most once, and may have had its effect. A replay does not ask again."""
 
     @step(at_most_once=True)
     async def pay() -> str:
@@ -54,6 +54,9 @@ async def a_retry_asks_about_a_hosted_step_that_was_cut_off(h):
 
     execution = await _failed_beside(h, lambda ctx: ctx.step(pay))
     await h.until(lambda: execution.requests)
+    await h.settle()
+    await h.restart()
+    execution = await h.again(execution)
     await execution.respond({"action": "skip", "value": "paid"})
     assert (await h.result(execution), h.ledger.count("begun")) == (["paid", "try"], 1)
 

@@ -204,6 +204,9 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
             """Answer 'retry' to run it again, or {"action": "skip", "value": ...} to give its result instead."""
         )
         payload = {"reason": "interrupted", "step": call.name, "key": position}
+    asked = attempt.replay.recorded.get(position)
+    if uncertain is None and asked is not None and asked.is_attention:
+        begun = asked.begun  # the step is from an earlier attempt, so its position has only the request
     is_opened = begun is not None and begun.type == "request.opened"
     answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_opened)
     if answer is None:
