@@ -17,7 +17,7 @@ from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.migrations import SCHEMA_VERSION, prepare
 from osprotocol._postgres.queries import Queries
-from osprotocol._postgres.settings import REQUIRED
+from osprotocol._postgres.settings import IDLE_TIMEOUT, REQUIRED
 from osprotocol._store.transaction import Transaction
 from tests.postgres.harness import new_schema
 from tests.postgres.pooler import PGBOUNCER, Pooler
@@ -178,6 +178,29 @@ def test_a_commit_whose_session_a_timeout_ends_is_repeated(role: Role) -> None:
     with stores(role.url, 1) as [store]:
         key = start(store, "run")
         assert (commit(store, idling).operations[0].error, len(tries)) == (None, 2)
+
+
+def test_a_stalled_commit_loses_its_locks_and_is_repeated_with_more_time(role):
+    prepare(role.url, [])
+    timeouts_ms = []
+
+    def locking(transaction):
+        transaction.lock("anything")
+        return noting(key)(transaction)
+
+    def stalling(transaction):
+        transaction.lock("anything")
+        [(timeout_ms,)] = transaction.connection.rows(f"SELECT setting FROM pg_settings WHERE name = '{IDLE_TIMEOUT}'")
+        timeouts_ms.append(int(timeout_ms))
+        if len(timeouts_ms) == 1:
+            assert commit(other, locking).operations[0].error is None
+        return noting(key)(transaction)
+
+    with stores(role.url, 2) as [stalled, other]:
+        key = start(stalled, "run")
+        assert commit(stalled, stalling).operations[0].error is None
+        assert stalled.here.rows("SELECT count(*) FROM journal") == [(3,)]
+    assert timeouts_ms[1] >= 2 * timeouts_ms[0]
 
 
 def test_a_collision_is_decided_again(role: Role, caplog: pytest.LogCaptureFixture) -> None:

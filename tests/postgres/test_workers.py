@@ -136,6 +136,20 @@ async def test_what_a_frozen_worker_still_writes_is_refused(
         await joined_again(client, before)
 
 
+async def test_a_worker_that_freezes_inside_a_commit_is_taken_over(nursery, url, ledger, tmp_path):
+    async with connect(url, worker=False) as client:
+        frozen = nursery.fork("work_and_freeze_in_a_commit", url, ledger.path)
+        before = await known(client, frozen.pid)
+        execution = await client.create_run(gated, [str(ledger.path), str(tmp_path / "gate")]).start()
+        await until(lambda: ledger.count("frozen") == 1)
+        other = nursery.fork("work", url)
+        await until(lambda: ledger.count("effect", f"{execution.id}:1", other.pid) == 1)
+        frozen.go_on()
+        (tmp_path / "gate").touch()
+        assert await execution.result == [other.pid, other.pid]
+        await joined_again(client, before)
+
+
 async def test_a_worker_that_was_given_up_begins_no_more_steps(
     nursery: Nursery, url: str, ledger: Ledger, tmp_path: Path
 ) -> None:

@@ -292,6 +292,23 @@ def work_while_files_are_read(path: str) -> None:
     work(path)
 
 
+def work_and_freeze_in_a_commit(url: str, ledger: str) -> None:
+    """A worker on PostgreSQL that freezes once during a step, while its transaction locks its own row."""
+    from osprotocol._postgres.transaction import PostgresTransaction
+
+    execute, book = PostgresTransaction.execute, Ledger(Path(ledger))
+
+    def freezing(transaction: PostgresTransaction, query: str, *arguments: object) -> int:
+        changed = execute(transaction, query, *arguments)
+        if query == "touch_worker" and book.count("effect") and not book.count("frozen"):
+            note(ledger, "frozen")
+            signal.raise_signal(signal.SIGSTOP)
+        return changed
+
+    PostgresTransaction.execute = freezing
+    work(url)
+
+
 def deploy(path: str, code: str) -> None:
     """As ``osp worker code.py``: a worker with the workflows of a file."""
     load_workflows([code])

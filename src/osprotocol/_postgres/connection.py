@@ -304,14 +304,14 @@ class Connection:
         """Whether a transaction was begun and has not ended."""
         return bool(self._unsent) or self.session.pgconn.transaction_status != TransactionStatus.IDLE
 
-    def begin(self, *, has_timeouts: bool = True) -> None:
+    def begin(self, settings: dict[str, str] | None = None) -> None:
         """Let what follows be one transaction, if it is not yet. The server is told with its first statement.
 
         Args:
-            has_timeouts: whether the inherited ``statement_timeout`` and ``lock_timeout`` apply.
+            settings: replace the session's own in this transaction.
         """
         if not self.in_transaction:
-            self._unsent = self._opening(self._mode, {} if has_timeouts else NO_TIMEOUTS)
+            self._unsent = self._opening(self._mode, settings or {})
 
     def begin_long(self, *, is_snapshot: bool = False) -> None:
         """Begin a transaction that no inherited timeout ends, such as a migration or a copy of everything.

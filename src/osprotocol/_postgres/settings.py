@@ -5,7 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+IDLE_TIMEOUT: Final = "idle_in_transaction_session_timeout"
+_IDLE_S: Final = 5
+"""How long a frozen or disconnected process keeps the locks of its transaction.
+
+A worker that waits for them may send no heartbeat meanwhile, so this is well below the time in which it counts as dead.
+"""
+_LONGEST_IDLE_S: Final = 3_600
 REQUIRED: Final = {
+    IDLE_TIMEOUT: f"{_IDLE_S}s",
     "search_path": "pg_catalog, pg_temp",  # our own names are qualified, and nothing may shadow a built-in one
     "TimeZone": "UTC",
     "DateStyle": "ISO, MDY",
@@ -32,9 +40,14 @@ NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
 """For work that a timeout has cancelled once, or that cannot be repeated."""
 
 
+def idle_timeout_after(seconds: float) -> dict[str, str]:
+    """Give more time to a commit that lost its session after so long: it may be slow every time, and not frozen."""
+    return {IDLE_TIMEOUT: f"{min(2 * seconds, _LONGEST_IDLE_S):.0f}s"} if seconds >= _IDLE_S else {}
+
+
 def no_session_timeouts(server_version: int) -> dict[str, str]:
     """Turn off the timeouts that end a session in the middle of a long transaction."""
-    names = ["idle_in_transaction_session_timeout", *(["transaction_timeout"] if server_version >= 170_000 else [])]
+    names = [IDLE_TIMEOUT, *(["transaction_timeout"] if server_version >= 170_000 else [])]
     return dict.fromkeys(names, "0")
 
 

@@ -32,6 +32,7 @@ from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.pipeline import Call, Result
 from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.settings import NO_TIMEOUTS, idle_timeout_after
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
 from osprotocol._postgres.write_connections import WriteConnections
 from osprotocol._store.fork_guard import ForkGuard
@@ -200,7 +201,7 @@ class Store(Follower):
         doubtful: list[_Sent] = []
         transaction: PostgresTransaction | None = None
         connection: Connection | None = None
-        was_cancelled, may_assume = False, True
+        timeouts, may_assume = dict[str, str](), True
         try:
             for _ in range(_TRIES):
                 self.check_usable()
@@ -209,12 +210,12 @@ class Store(Follower):
                 transaction = PostgresTransaction(
                     connection, self.address.schema, self._keys, self.owned, self.clock.now()
                 )
-                transaction.may_assume, is_sent = may_assume, False
-                transaction.takes_turn = monotonic_s() < self._takes_turns_until_s
+                transaction.may_assume, is_sent, begun_at = may_assume, False, monotonic_s()
+                transaction.takes_turn = begun_at < self._takes_turns_until_s
                 try:
                     connection.keep_plans()
-                    if was_cancelled:
-                        connection.begin(has_timeouts=False)
+                    if timeouts:
+                        connection.begin(timeouts)
                     for operation in operations:
                         transaction.run(operation)
                     self.after(transaction)
@@ -237,7 +238,7 @@ class Store(Follower):
                         self._takes_turns_until_s = monotonic_s() + _TURNS_S
                     elif isinstance(error, CANCELLED):
                         log_repeat(self.address.shown, "commit", error)
-                        was_cancelled = True
+                        timeouts |= NO_TIMEOUTS
                     with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
                         connection.end("ROLLBACK")
                     self.owned.clear()
@@ -249,6 +250,7 @@ class Store(Follower):
                         raise
                     if is_sent:  # it may be committed; its events show that, now or when the next try conflicts
                         doubtful.append(_Sent(transaction, operations))
+                    timeouts |= idle_timeout_after(monotonic_s() - begun_at)
                     self.owned.clear()
                 else:
                     merge_changes(group.external_changes, gaps)  # after the changes that notifications announced
