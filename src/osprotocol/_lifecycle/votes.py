@@ -58,7 +58,7 @@ from osprotocol.errors import (
     VoteConflictError,
 )
 
-_DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
+DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
 
 
 def check_person(by: str) -> str:
@@ -85,7 +85,7 @@ def check_not_group(name: str) -> None:
 
 def decided_by(status: str, answered: Sequence[str]) -> str | None:
     """Return who decided a request, given who answered it; None if it expired or was cancelled."""
-    return answered[-1] if answered and status in _DECIDED_BY_PEOPLE else None
+    return answered[-1] if answered and status in DECIDED_BY_PEOPLE else None
 
 
 def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str, answered: Sequence[str]) -> None:
@@ -445,7 +445,7 @@ def reconsider(transition: Transition, command: Reconsider) -> None:
 
 def close(transition: Transition, request: RequestState, status: str, data: dict[str, Any]) -> None:
     """Close a request, then wake its run or apply the gate's `on_reject`."""
-    is_answer = transition.state.open_requests > 1 and status in _DECIDED_BY_PEOPLE and request.topic is None
+    is_answer = transition.state.open_requests > 1 and status in DECIDED_BY_PEOPLE and request.topic is None
     if is_answer and (restored := attention_for(transition.state, RESTORED)) and restored.key > request.key:
         close(transition, restored, "cancelled", {"requestId": restored.id})  # the person was warned
     request = request._replace(status=status, closed_at=transition.now)

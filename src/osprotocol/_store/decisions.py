@@ -8,11 +8,11 @@ from typing import Final
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
+from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode
 
 KINDS: Final = ("approval", "input")
-ANSWERED: Final = ("approved", "rejected", "answered")
 UNUSED: Final = "the answer was not used, because the run no longer waited for it"
 """The message of such a request. The audit export recognizes it by this text."""
 _VETO: Final = "only a vote can approve"
@@ -82,7 +82,7 @@ def requests_in(events: Iterable[Event]) -> dict[str, bool]:
 
 
 def _is_answered(request: RequestState) -> bool:
-    return request.kind in KINDS and request.status in ANSWERED and request.position is not None
+    return request.kind in KINDS and request.status in DECIDED_BY_PEOPLE and request.position is not None
 
 
 def note_unused(transaction: Transaction, key: int, request_id: str) -> None:

@@ -13,6 +13,7 @@ from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
@@ -82,9 +83,7 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
     if attention_for(run, RESTORED):
         return False
     if run.updated_at >= backup_at and any(
-        one.status in ("approved", "rejected", "answered")
-        and (one.closed_at or 0) >= backup_at
-        and _WARNING in (one.message or "")
+        one.status in DECIDED_BY_PEOPLE and (one.closed_at or 0) >= backup_at and _WARNING in (one.message or "")
         for one in transaction.requests(run.key)
     ):
         return False

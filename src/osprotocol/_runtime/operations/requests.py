@@ -31,6 +31,7 @@ from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._runtime.arguments import Arguments, arguments_digest, shown
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
@@ -552,7 +553,7 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
         is_unread = recorded is not None and branch.ended_chapter is not None
         closed = attempt.replay.answered.get(position)
         has_message = closed is not None and "message" in decode(closed.value)
-        has_answer = recorded is not None and attempt.replay.closed_as(recorded) in decisions.ANSWERED
+        has_answer = recorded is not None and attempt.replay.closed_as(recorded) in DECIDED_BY_PEOPLE
         if is_unread or has_message or has_answer or (pending is not None and pending.status == "open"):
             call.on_branch_stopped(branch)  # its process died before it could do this
         raise
