@@ -142,6 +142,44 @@ async def no_fork_rests_on_a_deleted_approval(h):
 
 
 @scenario(8)
+async def no_fork_rests_on_a_deleted_input(h):
+    """A fork is rejected if a deleted descendant had an input for named people."""
+
+    async def amount(ctx):
+        await ctx.wait_for_input("How much?", int, approvers=["ann"])
+
+    execution, _ = await _paid(h, _above(h, h.define(amount)))
+    [child] = (await h.client.runs(parent=execution.id)).items
+    await h.client.delete(child.id)
+    with refused(InvalidTransitionError):
+        await _fork(execution)
+
+
+@scenario(8)
+async def no_fork_rests_on_a_deleted_original(h):
+    """A fork of a fork is rejected if the original, whose grandchild had the approval, was deleted."""
+    execution, _ = await _paid(h, _above(h, _sign_off(h)))
+    fork = await _fork(execution, "ann")
+    await h.result(fork)
+    await h.client.delete(execution.id)
+    with refused(InvalidTransitionError):
+        await _fork(fork)
+
+
+@scenario(8)
+async def a_fork_keeps_a_deleted_input_for_anybody(h):
+    """A fork keeps the result of a deleted child run whose input anybody could have given."""
+
+    async def amount(ctx):
+        await ctx.wait_for_input("How much?", int)
+
+    execution, request = await _paid(h, h.define(amount))
+    await h.client.delete(request.run_id)
+    await h.result(await _fork(execution))
+    assert h.ledger == ["pay"]
+
+
+@scenario(8)
 async def a_fork_warns_of_earlier_chapters(h):
     """A fork, and a fork of it, warn of the approvals in earlier chapters and in their child runs."""
     child = _sign_off(h)

@@ -71,7 +71,7 @@ class Review:
         The operations after them stay reusable, so a new approval repeats none of them.
 
         Raises:
-            InvalidTransitionError: a child run in which people voted was deleted.
+            InvalidTransitionError: a child run that rests on a decision was deleted.
         """
         dropped = set()
         for one in self._records_of(source, kept):
@@ -110,10 +110,7 @@ class Review:
             self._warnings[f"this run rests on {what}{more}: earlier chapters do not ask again"] = None
         records = [one for one in (*replay.recorded.values(), *replay.reusable) if one.kind in ("request", "child")]
         ids = ((_child_id(one),) for one in records if one.kind == "child")
-        children = list(map(run_of_row, transaction.prefetch("load_run_by_id", ids)))
-        transaction.preload(one.key for one in children)
-        transaction.prefetch("requests_of_run", ((one.key,) for one in children))
-        transaction.prefetch("events_of_run", ((one.key, one.chapter - 1, ALL_ROWS) for one in children))
+        _prefetch(transaction, list(map(run_of_row, transaction.prefetch("load_run_by_id", ids))))
         return records
 
     def _must_ask(self, one: Recorded) -> bool:
@@ -125,14 +122,47 @@ class Review:
                 self.has_decisions(newest)  # for the warnings: it may get more decisions before the code reaches it
             return True
         if (child := self._transaction.find(run_id)) is not None:
-            was_stopped = child.status is RunStatus.CANCELLED and child.cancel_by is not None
-            return not was_stopped and self.has_decisions(child)
-        if self._transaction.rows("vote_in_run", run_id):
+            return not _was_stopped(child) and self.has_decisions(child)
+        if self._transaction.rows("decision_of_deleted_run", run_id):
             advice = "this child run cannot ask for its approval again; fork from an earlier step"
             raise InvalidTransitionError(run_id, "fork", "deleted", advice)
         if run_id:  # otherwise a person gave the result
             self._warnings[f"child run {one.name} was deleted, so no approval in it is requested again"] = None
         return False
+
+
+def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
+    """Return the child runs, among those being deleted, whose decisions a fork of another run would ask for again."""
+    children = [run for run in map(transaction.state, sorted(deleted)) if _result_remains(transaction, run, deleted)]
+    _prefetch(transaction, children)
+    return [run.id for run in children if not _was_stopped(run) and _may_have_decisions(transaction, run)]
+
+
+def _result_remains(transaction: Transaction, run: RunState, deleted: set[int]) -> bool:
+    if run.parent is None:
+        return False
+    if transaction.state(run.parent).successor:
+        return True
+    return run.parent not in deleted and not transaction.rows("in_past_chapter", run.key)
+
+
+def _may_have_decisions(transaction: Transaction, run: RunState) -> bool:
+    try:
+        return Review(transaction, deny_all).has_decisions(run)
+    except Exception as error:
+        if transaction.fails_whole_batch(error):
+            raise
+        return True  # it is damaged, or its own child with a decision was deleted before
+
+
+def _was_stopped(run: RunState) -> bool:
+    return run.status is RunStatus.CANCELLED and run.cancel_by is not None
+
+
+def _prefetch(transaction: Transaction, runs: list[RunState]) -> None:
+    transaction.preload(one.key for one in runs)
+    transaction.prefetch("requests_of_run", ((one.key,) for one in runs))
+    transaction.prefetch("events_of_run", ((one.key, one.chapter - 1, ALL_ROWS) for one in runs))
 
 
 def _child_id(one: Recorded) -> str:

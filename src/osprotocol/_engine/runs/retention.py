@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
+from dataclasses import replace
 
-from osprotocol._engine.runs import admission, deleted_ticks
+from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store import message_scope
@@ -65,7 +66,7 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
     dependent = _needed_by(transaction, members)
     if dependent is not None:
         raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
-    _remove(transaction, members)
+    _remove(transaction, members, who)
     transaction.audit("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
 
 
@@ -76,7 +77,7 @@ def prune(
 
     Runs stay if another run needs them, or a webhook has yet to read their events.
     """
-    removed, unread = _remove_unneeded(transaction, keys, before)
+    removed, unread = _remove_unneeded(transaction, keys, before, who)
     if removed:
         transaction.audit("runs.prune", who, None, {"runs": len(removed)}, by=operating_system_user())
     return len(removed), {key: "webhook" if key in unread else "needed" for key in keys if key not in removed}
@@ -87,11 +88,13 @@ def prune_outlived(transaction: Transaction, most: int) -> None:
     transaction.lock("outlived runs")
     keys, removed = transaction.keys("outlived_runs", transaction.now, most), set[int]()
     with transaction.isolated("cannot delete the runs whose keep= has passed"), transaction.savepoint():
-        removed, _ = _remove_unneeded(transaction, keys, 0)
+        removed, _ = _remove_unneeded(transaction, keys, 0, None)
     transaction.change_many("keep_longer", ((key, transaction.now) for key in keys if key not in removed))
 
 
-def _remove_unneeded(transaction: Transaction, keys: Sequence[int], before: int) -> tuple[set[int], set[int]]:
+def _remove_unneeded(
+    transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None
+) -> tuple[set[int], set[int]]:
     """Return the runs that were removed, and those that stay for a webhook."""
     transaction.prefetch("family", ((key,) for key in keys))
     families = [transaction.rows("family", key) for key in keys]
@@ -102,7 +105,7 @@ def _remove_unneeded(transaction: Transaction, keys: Sequence[int], before: int)
     ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
     members = {key for family in ended if _needed_by(transaction, family, before) is None for key in family}
     if members:
-        _remove(transaction, members)
+        _remove(transaction, members, who)
     return members, set(candidates).difference(*ended)
 
 
@@ -168,7 +171,10 @@ def _later_retry(transaction: Transaction, family: set[int], before: int | None)
     return newest.id if is_kept and any(child.status is not RunStatus.COMPLETED for child in children) else None
 
 
-def _remove(transaction: Transaction, members: set[int]) -> None:
+def _remove(transaction: Transaction, members: set[int], who: Acting | None) -> None:
+    actor = who and replace(who, reply_key=None)  # the caller's own record answers a repeated request
+    for run_id in reapproval.decided_children(transaction, members):
+        transaction.audit("decisions.delete", actor, run_id, by=operating_system_user())
     _forget_successors(transaction, members)
     states = [transaction.state(member) for member in members]
     deleted_ticks.record(transaction, states)

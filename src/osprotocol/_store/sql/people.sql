@@ -32,8 +32,8 @@ WITH RECURSIVE quoted (name) AS (
 )
 SELECT name FROM quoted WHERE name IS NOT NULL;
 
--- name: vote_in_run
-SELECT id FROM audit WHERE run = ? AND action = 'request.vote' LIMIT 1;
+-- name: decision_of_deleted_run
+SELECT id FROM audit WHERE run = ? AND action IN ('request.vote', 'decisions.delete') LIMIT 1;
 
 -- name: requests_below_past_chapters
 WITH RECURSIVE family (key) AS (

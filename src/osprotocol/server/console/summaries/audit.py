@@ -71,6 +71,7 @@ _VERB_BY_ACTION = {
     "run.retry": "retried",
     "run.fork": "forked",
     "run.delete": "deleted",
+    "decisions.delete": "deleted the approvals and inputs of",
     "request.respond": "answered",
     "request.delegate": "delegated an answer for",
     "request.reassign": "reassigned a request of",
