@@ -40,7 +40,7 @@ async def basket(ctx: Context) -> None:
 async def release(ctx: Context) -> None:
     config = ApprovalConfig(timeout_ms=60_000, auto_approve_on_timeout=True)
     approval = await ctx.wait_for_approval("Ship?", config=config)
-    await ctx.step(act, approval.outcome)
+    await ctx.step(act, "approved" if approval.approved else approval.outcome)
 
 
 @workflow(name="held.form")
@@ -154,6 +154,16 @@ async def test_an_approval_by_timeout_needs_a_person_even_after_the_release(orig
         assert effects == []
         await (await client.get(run.id)).approve()
     assert effects == ["approved"]
+
+
+async def test_no_timeout_approves_the_retry_of_a_restored_request(original, restored):
+    async with original():
+        run = await release.start()
+    async with restored() as client:
+        run = await client.get(run.id)
+        await run.cancel(graceful=False)
+        await run.retry()
+    assert effects == ["expired"]
 
 
 async def test_an_open_request_warns_and_its_answer_releases_the_run(original, restored):

@@ -15,8 +15,8 @@ from osprotocol._values.json import decode
 KINDS: Final = ("approval", "input")
 UNUSED: Final = "the answer was not used, because the run no longer waited for it"
 """The message of such a request. The audit export recognizes it by this text."""
-_VETO: Final = "only a vote can approve"
-"""Begins the message of a request that repeats a rejected one. The query ``vetoes_of_run`` has it too."""
+VETO: Final = "only a vote can approve"
+"""Begins the message of a request that repeats a rejected one, or was restored. ``vetoes_of_run`` has it too."""
 
 
 def open_approval(
@@ -58,15 +58,19 @@ def _veto_text(request: RequestState) -> str | None:
         return request.message
     votes = [one for one in decode(request.responses) if not one["approved"]]
     names, reasons = ", ".join(one["by"] for one in votes), "; ".join(filter(None, (one["reason"] for one in votes)))
-    text = f"{_VETO} this, because {names} rejected it in request {request.id}{reasons and ': '}{reasons}"
+    text = f"{VETO} this, because {names} rejected it in request {request.id}{reasons and ': '}{reasons}"
     return text[: _limits.TEXT_CHARACTERS]
 
 
 def has_veto(transaction: Transaction, key: int) -> bool:
-    """Return whether people have rejected a request in a run's family that its timeout would have approved."""
+    """Return whether a run's family has a request that, when it is repeated, its timeout may no longer approve."""
     family = transaction.keys("family", key)
     transaction.prefetch("requests_of_run", ((run,) for run in family))
-    return any(one.auto_approve and one.status == "rejected" for run in family for one in transaction.requests(run))
+    return any(
+        one.status == "rejected" if one.auto_approve else (one.message or "").startswith(VETO)
+        for run in family
+        for one in transaction.requests(run)
+    )
 
 
 def requests_in(events: Iterable[Event]) -> dict[str, bool]:

@@ -14,6 +14,7 @@ from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
+from osprotocol._store.decisions import VETO
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
@@ -45,7 +46,7 @@ def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path |
 def _warn(query: Callable[..., object], marker: Period) -> None:
     """Put a warning on the open requests. Those that a timeout would approve wait for a person instead."""
     text = f"{_WARNING}: this request may have been answered and acted on since {to_iso(marker['at'])}."
-    query("warn_of_restore", text, f"%{_WARNING}%", max(marker["at"], marker.get("newest", 0)))
+    query("warn_of_restore", text, f"%{_WARNING}%", max(marker["at"], marker.get("newest", 0)), f"{VETO} this. ")
 
 
 def hold_unfinished_runs(transaction: Transaction) -> bool:

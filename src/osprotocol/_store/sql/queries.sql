@@ -413,8 +413,10 @@ SELECT key FROM runs WHERE key > ? AND created_at <= ? AND ended_at IS NULL ORDE
 -- name: newest_unfinished
 SELECT max(updated_at) FROM runs WHERE ended_at IS NULL;
 
+-- A request that its timeout would approve may have been rejected since the backup, so it becomes a veto.
 -- name: warn_of_restore
-UPDATE requests SET message = coalesce(message || '. ', '') || CAST(?1 AS TEXT), auto_approve = 0,
+UPDATE requests SET message = CASE WHEN auto_approve = 0 THEN '' ELSE CAST(?4 AS TEXT) END
+  || coalesce(message || '. ', '') || CAST(?1 AS TEXT), auto_approve = 0,
 expires_at = CASE WHEN auto_approve = 0 THEN expires_at END
 WHERE status = 'open' AND topic IS NULL AND coalesce(message, '') NOT LIKE ?2 AND opened_at <= ?3;
 
