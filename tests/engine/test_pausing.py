@@ -6,6 +6,7 @@ from unittest import mock
 import pytest
 
 from osprotocol import Context, Limit, connect, step, task, testing, workflow
+from osprotocol._engine.runs.paused_runs import refill_queues
 from osprotocol._store import transaction
 from osprotocol._store.pauses import store_pause
 from osprotocol.errors import InvalidNameError
@@ -80,6 +81,24 @@ async def test_a_worker_finishes_a_resume_that_has_admitted_no_run(tmp_path):
         await client._engine.writer.execute(lambda one: store_pause(one, "workflow", mail.name, False, None, "a", None))
     async with testing.connect(path=tmp_path / "runs.db") as client:
         assert await (await client.get(run.id)).result == "sent"
+
+
+async def test_a_resume_between_two_batches_of_a_refill_is_not_lost(tmp_path):
+    async with testing.connect(path=tmp_path / "runs.db", worker=False) as client:
+        writer = client._engine.writer
+
+        async def execute_and_resume(operation):
+            result = await writer.execute(operation)
+            if isinstance(result, str) and mail.name in result:  # the batch with its queue has skipped the run again
+                await writer.execute(lambda one: store_pause(one, "workflow", mail.name, False, None, "a", None))
+            return result
+
+        await client.pause_workflow(mail)
+        run = await mail.with_options(limit=Limit(1)).start()
+        await refill_queues(mock.Mock(execute=execute_and_resume))
+    async with testing.connect(path=tmp_path / "runs.db") as client:
+        await client.clock.settle()
+        assert (await client.get(run.id)).status == "completed"
 
 
 async def test_only_changes_are_audited():
