@@ -408,6 +408,13 @@ def test_what_a_restored_backup_holds_back_is_continued_at_once(osp: Osp, waitin
     assert osp("resume", "--restored", "--db", "copy.db").out == ""
 
 
+@pytest.mark.parametrize("command", ["show", "approve"])
+def test_a_run_in_a_restored_backup_warns_of_its_open_request(osp, waiting, command):
+    osp("backup", "copy.db")
+    said = osp(command, waiting, "--db", "copy.db")
+    assert (said.code, "restored backup" in said.out + said.err) == (0, True)
+
+
 def test_workflows_need_no_database(osp: Osp, folder: Path) -> None:
     """Names, and the schemas with `--json`."""
     infos = {info["name"]: info for info in osp("workflows", "flow.py", "--json").lines}

@@ -19,6 +19,7 @@ from osprotocol._text.status import (
     excluded_from,
     failed_try,
     next_try,
+    note_of,
     starters_text,
     state_text,
     vote_word,
@@ -223,6 +224,7 @@ async def show(
         line = f"  {open_request.id}  {open_request.kind}: {short(open_request.prompt)}"
         line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(open_request)) else ""
         line += clean(starters_text(open_request.started_by, ", started by "))
+        line += f"\n  {clean(note_of(open_request))}" if open_request.message else ""
         write("Open request:\n" + line)
     if steps:
         write("Steps:")
