@@ -13,7 +13,7 @@ from workload.contender import Contender, step_body
 from workload.script import main
 
 from osprotocol import Context, Execution, RunStatus, connect, step, workflow
-from osprotocol._limits import LINGER_MS
+from osprotocol._foundation.limits import LINGER_MS
 
 CONCURRENCY = 100
 LOOK_S = 0.001

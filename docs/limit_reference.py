@@ -1,4 +1,4 @@
-"""The table of `docs/limits.md`, made from `_limits.py` and its docstrings."""
+"""The table of `docs/limits.md`, made from `_foundation/limits.py` and its docstrings."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import ast
 import inspect
 from itertools import pairwise
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from tests.protocol.limit_samples import BEYOND
 
 _YEAR_MS = 365 * 86_400_000
@@ -15,17 +15,17 @@ _YEAR_MS = 365 * 86_400_000
 def reference() -> str:
     """Every limit: its value, what it bounds, and what happens beyond it."""
     lines = ["| Limit | Value | Bounds | Beyond it |", "|---|--:|---|---|"]
-    body = ast.parse(inspect.getsource(_limits)).body
+    body = ast.parse(inspect.getsource(limits)).body
     for node, after in pairwise(body):
         if isinstance(node, ast.AnnAssign) and isinstance(node.target, ast.Name):
             name = node.target.id
             bounds = ast.get_docstring(ast.Module([after], []))
-            assert bounds, f"_limits.{name} needs a docstring"
+            assert bounds, f"limits.{name} needs a docstring"
             assert name in BEYOND, f"tests/protocol/limit_samples.py does not say what happens beyond {name}"
             beyond = BEYOND[name]
             words = beyond if isinstance(beyond, str) else f"[`{beyond.__name__}`](errors.md)"
             text = " ".join(bounds.replace("``", "`").split())
-            lines.append(f"| `{name}` | {_value(name, getattr(_limits, name))} | {text} | {words} |")
+            lines.append(f"| `{name}` | {_value(name, getattr(limits, name))} | {text} | {words} |")
     return "\n".join(lines) + "\n"
 
 

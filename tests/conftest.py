@@ -156,7 +156,7 @@ def _cheap_passwords(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(autouse=True)
 def _patient_watchdog(monkeypatch: pytest.MonkeyPatch) -> None:
     """A busy machine adds no warning about a blocked loop to a run's log. The watchdog's own tests set their limit."""
-    monkeypatch.setattr(watchdog, "_limits", SimpleNamespace(BLOCKED_LOOP_MS=TEST_LIMIT_S * 1_000))
+    monkeypatch.setattr(watchdog, "limits", SimpleNamespace(BLOCKED_LOOP_MS=TEST_LIMIT_S * 1_000))
 
 
 @pytest.fixture(autouse=True, scope="session")

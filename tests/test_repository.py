@@ -17,8 +17,8 @@ MAX_FUNCTION_LINES = 70
 COUNTED_SUFFIXES = {".py", ".sql", ".html", ".js", ".css"}
 
 # Where the world may be asked: paths in src/osprotocol, or folders ending in a slash.
-ASKS_TIME = ("_clock.py", "testing/")
-ASKS_CHANCE = ("_clock.py", "_ids.py", "testing/")
+ASKS_TIME = ("_foundation/clock.py", "testing/")
+ASKS_CHANCE = ("_foundation/clock.py", "_foundation/ids.py", "testing/")
 ASKS_SECRETS = (*ASKS_CHANCE, "server/")
 
 TIME = re.compile(

@@ -11,7 +11,7 @@ from collections.abc import Coroutine
 from workload.workflows import noop, sequence
 
 from osprotocol import Context, Execution, connect, workflow
-from osprotocol._limits import LINGER_MS
+from osprotocol._foundation.limits import LINGER_MS
 from osprotocol._store import writer
 from shapes.shape import Row, Setting
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from osprotocol._blocking import blocking, start
 from osprotocol._definition.hooks import around_step, on_start
 from osprotocol._definition.lifespans import lifespan
+from osprotocol._foundation.version import __version__
 from osprotocol._run import Run
-from osprotocol._version import __version__
 from osprotocol.codec import StepCodec
 from osprotocol.connect import connect, run
 from osprotocol.context import Call, Context, CurrentStep, current_context, current_step

@@ -10,7 +10,7 @@ from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._definition.options import has_run_options
-from osprotocol._tasks import start_task
+from osprotocol._foundation.tasks import start_task
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.workflow import Workflow

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, tzinfo
 from typing import TYPE_CHECKING
 
 from osprotocol._definition.options import warn_of_rule
-from osprotocol._ids import check_name
+from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle.ticks import rule_text
 from osprotocol.engine import NewSchedule
 from osprotocol.errors import InvalidOptionError

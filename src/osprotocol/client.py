@@ -10,14 +10,15 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, ParamSpec, Self, TypeVar, overload
 
-from osprotocol import _compat, _limits
+from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.bulk import Selector, reject_empty, steer
 from osprotocol._client.pagination import Listing
 from osprotocol._client.pauses import set_paused
 from osprotocol._client.responder import Responder, message_of
 from osprotocol._client.start_labels import with_caller_labels
-from osprotocol._ids import typed_id
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
@@ -154,7 +155,7 @@ class Client:
         continued: bool | None = None,
         children: bool | None = None,
         arguments: str | None = None,
-        limit: int = _limits.PAGE_SIZE_DEFAULT,
+        limit: int = limits.PAGE_SIZE_DEFAULT,
         cursor: str | None = None,
     ) -> Listing[RunSnapshot]:
         """List runs, newest first. Await it for one `Page`, or use ``async for`` for all runs.
@@ -192,7 +193,7 @@ class Client:
         person: str | None = None,
         kind: str | None = None,
         run_id: str | None = None,
-        limit: int = _limits.PAGE_SIZE_DEFAULT,
+        limit: int = limits.PAGE_SIZE_DEFAULT,
         cursor: str | None = None,
     ) -> Listing[Request]:
         """List requests, oldest first. Await it for one `Page`, or use ``async for`` for all requests.
@@ -494,8 +495,8 @@ def create_runs(workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[Run[
     """Return the runs of `Client.start_many`, with checked inputs."""
     runs: list[Run[Any]] = []
     for number, one in enumerate(inputs):
-        if number == _limits.MANY_STARTS:
-            raise LimitExceededError("inputs of start_many", number + 1, "MANY_STARTS", _limits.MANY_STARTS)
+        if number == limits.MANY_STARTS:
+            raise LimitExceededError("inputs of start_many", number + 1, "MANY_STARTS", limits.MANY_STARTS)
         try:
             runs.append(workflow.create_run(one))
         except InvalidValueError as error:

@@ -12,16 +12,17 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
 
-from osprotocol import _compat, _limits
+from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.current import Target, default_address
 from osprotocol._client.start_labels import callback_labels
-from osprotocol._clock import Clock, SystemClock
 from osprotocol._definition.queues import chosen_queues, warn_of_undeclared
-from osprotocol._extras import require_extra
-from osprotocol._ids import Ids
-from osprotocol._platform import check_embedded, is_windows
-from osprotocol._urls import is_postgres, is_server, path_of, text_of
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock, SystemClock
+from osprotocol._foundation.extras import require_extra
+from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.platform import check_embedded, is_windows
+from osprotocol._foundation.urls import is_postgres, is_server, path_of, text_of
 from osprotocol.errors import BlockingCallError, InvalidOptionError
 from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow, known_queues, running
@@ -47,7 +48,7 @@ def connect(
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
     concurrency: int = 100,
-    grace: float | timedelta = _limits.SHUTDOWN_GRACE_MS / 1_000,
+    grace: float | timedelta = limits.SHUTDOWN_GRACE_MS / 1_000,
     durability: Durability = "full",
     log_level: int = logging.INFO,
     token: str | None = None,
@@ -94,14 +95,14 @@ def connect_hooked(
     *,
     clock: Clock | None = None,
     ids: Ids | None = None,
-    linger_ms: int = _limits.LINGER_MS,
+    linger_ms: int = limits.LINGER_MS,
     selected: frozenset[str] | None = None,
     recycle: int | None = None,
     purpose: Literal["service", "one-off", "test"] = "service",
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
     concurrency: int = 100,
-    grace: float | timedelta = _limits.SHUTDOWN_GRACE_MS / 1_000,
+    grace: float | timedelta = limits.SHUTDOWN_GRACE_MS / 1_000,
     durability: str = "full",
     log_level: int = logging.INFO,
     token: str | None = None,

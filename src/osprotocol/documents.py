@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from pydantic_core import CoreSchema, Url, ValidationError, core_schema
 
-from osprotocol import _limits
-from osprotocol._invisible import has_invisible
+from osprotocol._foundation import limits
+from osprotocol._foundation.invisible import has_invisible
 from osprotocol.errors import InvalidOptionError, LimitExceededError
 
 __all__ = ["File", "Link"]
@@ -138,8 +138,8 @@ class File(Document):
         self._data = bytes(data)
         self._name = _check_text(name, "File.name", _NAME_CHARACTERS)
         self._type = type_of(self._data) if type is None else _check_text(type, "File.type", _NAME_CHARACTERS)
-        if len(self._data) > _limits.VALUE_BYTES:
-            raise LimitExceededError(f"file {name!r}", len(self._data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        if len(self._data) > limits.VALUE_BYTES:
+            raise LimitExceededError(f"file {name!r}", len(self._data), "VALUE_BYTES", limits.VALUE_BYTES)
         self._sha256 = sha256(self._data).hexdigest()
 
     @property
@@ -212,8 +212,8 @@ class Link(Document):
 
     def __init__(self, url: str, label: str | None = None) -> None:
         is_pydantic_url = type(url).__module__.startswith("pydantic")
-        self._url = _check_text(str(url) if is_pydantic_url else url, "Link.url", _limits.TEXT_CHARACTERS)
-        self._label = None if label is None else _check_text(label, "Link.label", _limits.TEXT_CHARACTERS)
+        self._url = _check_text(str(url) if is_pydantic_url else url, "Link.url", limits.TEXT_CHARACTERS)
+        self._label = None if label is None else _check_text(label, "Link.label", limits.TEXT_CHARACTERS)
         parse_url(self._url)
 
     @property

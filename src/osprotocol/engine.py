@@ -15,7 +15,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.commands import Command, Steering
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
@@ -156,8 +156,8 @@ def page_size(limit: int, option: str = "limit") -> int:
     Raises:
         InvalidOptionError: not from 1 to PAGE_SIZE.
     """
-    if not 1 <= limit <= _limits.PAGE_SIZE:
-        raise InvalidOptionError(option, f"must be from 1 to PAGE_SIZE = {_limits.PAGE_SIZE}, not {limit}")
+    if not 1 <= limit <= limits.PAGE_SIZE:
+        raise InvalidOptionError(option, f"must be from 1 to PAGE_SIZE = {limits.PAGE_SIZE}, not {limit}")
     return limit
 
 
@@ -192,7 +192,7 @@ def to_retry(chosen: Filter, again: bool = False) -> Filter:
 
 def runs_of(engine: Engine, chosen: Filter, cursor: str | None = None) -> AsyncIterator[RunSnapshot]:
     """All runs that a filter finds, newest first, or those after a cursor."""
-    return every(lambda later: engine.list_runs(chosen, _limits.PAGE_SIZE, later or cursor))
+    return every(lambda later: engine.list_runs(chosen, limits.PAGE_SIZE, later or cursor))
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,7 +219,7 @@ class RequestFilter:
 async def is_for(engine: Engine, request: Request, person: str) -> bool:
     """Whether a request is for somebody to answer now."""
     chosen = RequestFilter(person=person, kind=request.kind, run_id=request.run_id)
-    found = every(lambda cursor: engine.requests(chosen, _limits.PAGE_SIZE, cursor))
+    found = every(lambda cursor: engine.requests(chosen, limits.PAGE_SIZE, cursor))
     return any([one.id == request.id async for one in found])
 
 

@@ -21,13 +21,14 @@ from typing import Any, Generic, Literal, TypeVar, cast, overload
 
 from pydantic import TypeAdapter
 
-from osprotocol import _compat, _limits
+from osprotocol import _compat
 from osprotocol._client.attend import Attending
 from osprotocol._client.gates import Gates
 from osprotocol._client.responder import Responder, call_of, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
 from osprotocol._client.verdict import Verdict
 from osprotocol._definition.options import approval_config
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import (
     approval_text,
@@ -324,7 +325,7 @@ class Execution(Generic[R_co]):
         """List the steps, sleeps, requests and child runs of the run in the order in which they started."""
         return [await self._engine.whole(step) for step in await self._engine.steps(self.id)]
 
-    async def read_logs(self, after: int = 0, limit: int = _limits.PAGE_SIZE) -> list[LogLine]:
+    async def read_logs(self, after: int = 0, limit: int = limits.PAGE_SIZE) -> list[LogLine]:
         """Return log lines with a number above `after`, oldest first."""
         return await self._engine.logs(self.id, after, limit)
 

@@ -35,8 +35,8 @@ from osprotocol._definition.callables import StepMethod, is_async, is_in_class, 
 from osprotocol._definition.code_version import digest_of_source
 from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
 from osprotocol._definition.queues import queue_name
-from osprotocol._ids import check_name
-from osprotocol._packages import note_application
+from osprotocol._foundation.ids import check_name
+from osprotocol._foundation.packages import note_application
 from osprotocol._values.inspection.annotations import Annotations, deferred, parameters_of
 from osprotocol.errors import (
     DirectCallError,

@@ -10,7 +10,7 @@ from axe_playwright_python.base import AXE_SCRIPT
 from playwright.async_api import expect
 
 from osprotocol import Context, connect, step, task, workflow
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from tests.browser.desk import until_open
 from tests.browser.test_access import violations
 from tests.server.incidents import HOURLY, history_sql

@@ -6,7 +6,7 @@ import re
 import pytest
 from playwright.async_api import expect
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from tests.browser import flows
 from tests.browser.desk import Desk
 from tests.browser.test_answering import asked, decide

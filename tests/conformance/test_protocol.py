@@ -10,7 +10,8 @@ import httpx2
 import pytest
 
 import osprotocol
-from osprotocol import Approval, Context, Retry, Timeout, _limits, testing
+from osprotocol import Approval, Context, Retry, Timeout, testing
+from osprotocol._foundation import limits
 from tests.conformance.scenarios import SCENARIOS, EmbeddedHarness
 from tests.conformance.scenarios.harness import Shaky
 from tests.conformance.scenarios.http import HttpHarness
@@ -197,4 +198,4 @@ async def test_the_options_of_the_usage_example_work_as_plain_json():
 
 
 def test_the_page_states_the_real_length_of_logs():
-    assert f"the newest {_limits.LOG_LINES_IN_MEMORY} lines" in PAGE
+    assert f"the newest {limits.LOG_LINES_IN_MEMORY} lines" in PAGE

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from osprotocol._client.current import leave
-from osprotocol._clock import Clock
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.store import Store
 from osprotocol._store.interface import CommitBatch

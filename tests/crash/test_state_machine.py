@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, invariant, multiple, precondition, rule
 
 from osprotocol import Client, Context, Retry, RunOptions, Timeout, workflow
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol.errors import OSProtocolError, RequestClosedError, RunError
 from tests.conftest import BUDGET_S
 from tests.crash import scenarios

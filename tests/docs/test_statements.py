@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import __version__, _limits
+from osprotocol import __version__
+from osprotocol._foundation import limits
 from osprotocol.server.http.middleware import LARGE_BODY_BYTES
 from osprotocol.server.settings import ServerSettings
 
@@ -57,7 +58,7 @@ def test_the_design_names_every_table():
     [
         ("docs/security.md", f"| {ServerSettings().streams_per_person} for each person"),
         ("docs/http-api.md", f" {ServerSettings().streams_per_person} open streams"),
-        ("README.md", f"{_limits.EVENTS_PER_RUN:,} events, and a value {_limits.VALUE_BYTES >> 20} MiB"),
+        ("README.md", f"{limits.EVENTS_PER_RUN:,} events, and a value {limits.VALUE_BYTES >> 20} MiB"),
     ],
 )
 def test_a_stated_limit_is_the_real_one(path, statement):

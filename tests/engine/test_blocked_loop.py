@@ -13,7 +13,7 @@ import pytest
 from osprotocol import Cancel, Context, Retry, Timeout, blocking, connect, step, task, testing, workflow
 from osprotocol._blocking.background import close_clients
 from osprotocol._client.engine_access import engine_of
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._runtime.core import driver
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol.errors import BlockingCallError, StepFailedError, StepTimedOutError
@@ -160,7 +160,7 @@ async def test_a_plain_callback_can_read_but_not_wait(url):
 
 
 async def test_the_warning_names_the_callback_that_blocks_the_loop(monkeypatch, tmp_path):
-    monkeypatch.setattr("osprotocol._engine.worker.watchdog._limits.BLOCKED_LOOP_MS", 10)
+    monkeypatch.setattr("osprotocol._engine.worker.watchdog.limits.BLOCKED_LOOP_MS", 10)
     warned = threading.Event()
     listener = logging.Handler()
     listener.emit = lambda record: "mail_admins) has blocked" in record.getMessage() and warned.set()

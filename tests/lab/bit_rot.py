@@ -20,7 +20,7 @@ from typing import Any
 import apsw
 
 from osprotocol import Context, RunOptions, step, workflow
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol.errors import OSProtocolError, StoreError
 from tests.crash.clock import ManualClock

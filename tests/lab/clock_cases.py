@@ -17,7 +17,7 @@ from typing import Any
 import apsw
 
 from osprotocol import Context, Execution, Retry, Timeout, step, workflow
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol.errors import RunError
 from tests.crash.checks import problems
 from tests.crash.clock import ManualClock

@@ -18,7 +18,7 @@ from typing import Any
 
 import apsw
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.state import Event
 from osprotocol._services.background import SendResult
 from osprotocol._services.webhooks import outbox

@@ -21,7 +21,7 @@ import apsw
 
 from osprotocol import Execution
 from osprotocol._engine.worker import crash_recovery
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol.errors import OSProtocolError, RunCancelledError, RunFailedError
 from tests.crash.checks import problems
 from tests.crash.clock import ManualClock

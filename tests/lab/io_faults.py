@@ -14,7 +14,7 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._sqlite import database
 from osprotocol._sqlite.store import Store
 from tests.crash import scenarios

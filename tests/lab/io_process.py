@@ -18,11 +18,11 @@ from unittest import mock
 import apsw
 
 from osprotocol import current_step
-from osprotocol._clock import Clock
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.database import translated

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import apsw
 
 from osprotocol import Execution, RunOptions
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol.client import Client
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunCancelledError, StorageFullError, StoreError
 from tests.crash.checks import problems

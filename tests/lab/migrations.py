@@ -21,7 +21,7 @@ from unittest import mock
 import apsw
 
 from osprotocol import connect
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._sqlite import database
 from osprotocol._sqlite.store import Store

@@ -17,7 +17,7 @@ from unittest import mock
 
 from osprotocol import Context, Execution, step, workflow
 from osprotocol._engine.worker import crash_recovery
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from tests.crash.checks import problems
 from tests.crash.clock import ManualClock
 from tests.crash.life import Life

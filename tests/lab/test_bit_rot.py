@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from tests.crash.clock import START_US, ManualClock
 from tests.crash.life import Life
 from tests.lab.bit_rot import HARNESS, REGRESSIONS, image, read_rows

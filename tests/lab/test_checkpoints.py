@@ -2,7 +2,7 @@
 
 from contextlib import closing
 
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from tests.lab.io_process import CHECKPOINT_PAGES, CheckpointingStore
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from tests.lab.deliveries import HARNESS, World
 from tests.lab.harness import Tally, check_small
 from tests.lab.tables import opened

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._text.changes import conversions_between
@@ -130,7 +130,7 @@ def test_a_change_needs_votes() -> None:
 
 def test_changes_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each of them is in the journal for ever."""
-    monkeypatch.setattr(_limits, "CHANGES_PER_REQUEST", 2)
+    monkeypatch.setattr(limits, "CHANGES_PER_REQUEST", 2)
     story = asked(required=2)
     for value in ("4", "3"):
         story.do(c.Vote("ann", True, value=value))

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.policy import backoff_us, parse_policy, policy_text, step_backoff_us
 from osprotocol._lifecycle.positions import behind, furthest, is_past, parts, repeated
 from osprotocol._lifecycle.schema import Strictness, problems_in, problems_of
@@ -40,13 +40,13 @@ def test_the_cap_is_before_the_jitter() -> None:
 
 
 @given(
-    st.integers(1, 1_000_000), st.integers(0, _limits.DURATION_MS), st.sampled_from(["none", "linear", "exponential"]),
-    st.none() | st.integers(0, _limits.DURATION_MS), st.floats(0, 1), st.floats(0, 1),
+    st.integers(1, 1_000_000), st.integers(0, limits.DURATION_MS), st.sampled_from(["none", "linear", "exponential"]),
+    st.none() | st.integers(0, limits.DURATION_MS), st.floats(0, 1), st.floats(0, 1),
 )  # fmt: skip
 def test_a_delay_is_bounded(n: int, delay: int, backoff: str, cap: int | None, jitter: float, fraction: float) -> None:
     """Never negative, never over twice the longest duration, never over the cap and its jitter."""
     found = backoff_us(n, delay, backoff, cap, jitter, fraction)
-    longest = _limits.DURATION_MS if cap is None else cap
+    longest = limits.DURATION_MS if cap is None else cap
     assert 0 <= found <= longest * 1_000 * (1 + jitter) + 1
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from osprotocol._clock import to_iso
+from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.transition import timeout_at

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from osprotocol._clock import from_datetime, to_datetime
+from osprotocol._foundation.clock import from_datetime, to_datetime
 from osprotocol._lifecycle.ticks import Rule, check_rule
 from osprotocol.errors import InvalidOptionError
 

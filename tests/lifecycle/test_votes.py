@@ -351,7 +351,7 @@ def test_a_stopped_run_is_tried_once_by_each_code(code: str, is_ready: bool) -> 
 
 def test_the_number_of_open_requests_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error names the limit."""
-    monkeypatch.setattr("osprotocol._limits.OPEN_REQUESTS_PER_RUN", 2)
+    monkeypatch.setattr("osprotocol._foundation.limits.OPEN_REQUESTS_PER_RUN", 2)
     story = Story().claim().ask(position="1.1.1").ask(position="1.2.1")
     with pytest.raises(LimitExceededError, match="OPEN_REQUESTS_PER_RUN = 2"):
         story.ask(position="1.3.1")

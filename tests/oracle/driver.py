@@ -13,7 +13,7 @@ from unittest import mock
 
 from osprotocol import Context, Execution, current_step, step, task, workflow
 from osprotocol._client.responder import call_of
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol._store.messages import send_call
 from osprotocol._store.reader import last_successor
 from osprotocol.errors import OSProtocolError, RunFailedError

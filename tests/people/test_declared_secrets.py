@@ -8,7 +8,7 @@ import pytest
 from pydantic import BaseModel, Field, RootModel
 
 from osprotocol import Context, connect, step, workflow
-from osprotocol._tasks import cancel_all
+from osprotocol._foundation.tasks import cancel_all
 from osprotocol.server.auth.redaction import redact_request
 from osprotocol.server.channels.slack.messages import data_of
 from tests.browser.desk import until_open

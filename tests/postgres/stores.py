@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store

@@ -11,7 +11,7 @@ import pytest
 from sqlalchemy import make_url
 
 from osprotocol import connect
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._postgres import connection, doctor, migrations
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from osprotocol import connect
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store

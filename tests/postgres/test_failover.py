@@ -11,7 +11,7 @@ import psycopg
 import pytest
 
 from osprotocol import Client, Context, connect, workflow
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._postgres import failover
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store

@@ -70,4 +70,4 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "IDLE_HEARTBEAT_MS": "The worker writes the next one.",
     "REHEARSAL_MS": "`osp check` reports the run.",
 }
-"""By the names in `_limits`, in its order."""
+"""By the names in `limits`, in its order."""

@@ -16,12 +16,11 @@ from osprotocol import (
     Context,
     RunOptions,
     Timeout,
-    _ids,
-    _limits,
     step,
     testing,
     workflow,
 )
+from osprotocol._foundation import ids, limits
 from osprotocol._services.services import Services
 from osprotocol._services.webhooks.endpoints import check_url
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -100,7 +99,7 @@ def nested(depth: int) -> list[Any]:
 
 WAYS: dict[str, Callable[[Client], object]] = {
     "NAME_CHARACTERS": lambda client: step(name="x" * 129)(nested),
-    "ID_CHARACTERS": lambda client: _ids.check_id("x" * 129),
+    "ID_CHARACTERS": lambda client: ids.check_id("x" * 129),
     "IDEMPOTENCY_KEY_CHARACTERS": lambda client: echo.with_options(key="x" * 257),
     "VALUE_BYTES": lambda client: echo.create_run("x" * 67_108_865),
     "ITERATOR_BYTES": lambda client: dump_untyped(iter([b"\xff" * 2**20] * 200), "value", "answer"),
@@ -133,7 +132,7 @@ WAYS: dict[str, Callable[[Client], object]] = {
 
 def test_every_limit_says_what_happens_beyond_it() -> None:
     """A new limit gets a line in the samples, and so in the documents; if it has an error, a way to it here."""
-    names = [name for name in vars(_limits) if name.isupper()]
+    names = [name for name in vars(limits) if name.isupper()]
     assert list(BEYOND) == names
     assert list(WAYS) == [name for name in names if not isinstance(BEYOND[name], str)]
 
@@ -142,7 +141,7 @@ def test_every_limit_says_what_happens_beyond_it() -> None:
 async def test_what_is_beyond_a_limit_meets_its_error(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The error that the documents name is raised, or ends the run."""
     if name in ("CHILD_DEPTH", "OPEN_REQUESTS_PER_RUN"):
-        monkeypatch.setattr(_limits, name, 2)  # to reach it takes seconds
+        monkeypatch.setattr(limits, name, 2)  # to reach it takes seconds
 
     async def exceed(client: Client) -> None:
         found = WAYS[name](client)

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from osprotocol import Context, connect, workflow
-from osprotocol._clock import from_datetime
+from osprotocol._foundation.clock import from_datetime
 from tests.releases.catalog import RECORDED
 
 

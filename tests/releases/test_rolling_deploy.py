@@ -13,7 +13,8 @@ import apsw
 import psycopg
 import pytest
 
-from osprotocol import __version__, _limits, connect
+from osprotocol import __version__, connect
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, STABLE_REPLAY
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
@@ -191,7 +192,7 @@ async def test_it_recovers_the_run_from_a_crash_and_leaves_it(old):
 async def poisoned(old):
     run = await parked(old, flows.modern, "message")
     async with only_old(old) as client:
-        crash(old, run.id, _limits.DEATHS_BEFORE_POISON - 1)
+        crash(old, run.id, limits.DEATHS_BEFORE_POISON - 1)
         await assert_left(client, run.id)
     async with only_new(old) as client:
         return (await asked(await client.get(run.id))).requests[0]
@@ -358,5 +359,5 @@ async def test_it_cannot_copy_a_journal_in_a_format_that_is_yet_to_come(old, ver
 async def test_it_reports_a_run_that_keeps_crashing_todays_workers(old):
     run = await parked(old, flows.modern, "message")
     async with only_old(old) as client:
-        crash(old, run.id, _limits.DEATHS_BEFORE_POISON - 1)
+        crash(old, run.id, limits.DEATHS_BEFORE_POISON - 1)
         assert (await asked(await client.get(run.id))).requests[0].payload == {"reason": "poison"}

@@ -6,9 +6,10 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from osprotocol import Cancel, Context, Retry, _limits, connect, step, testing, workflow
+from osprotocol import Cancel, Context, Retry, connect, step, testing, workflow
 from osprotocol._client import verdict
 from osprotocol._client.bulk import ACTION_BY_NAME
+from osprotocol._foundation import limits
 from osprotocol.cli import main
 from osprotocol.errors import ChildFailedError, InvalidOptionError
 from osprotocol.server.console.pages import many
@@ -25,7 +26,7 @@ effects: list[str] = []
 @pytest.fixture(autouse=True)
 def small_batches(monkeypatch):
     effects.clear()
-    monkeypatch.setattr(_limits, "PAGE_SIZE", BATCH)
+    monkeypatch.setattr(limits, "PAGE_SIZE", BATCH)
     monkeypatch.setattr(many, "PORTION", BATCH)
 
 
@@ -117,7 +118,7 @@ async def limited(made, action, monkeypatch):
 
 
 async def console(made, action, monkeypatch):
-    monkeypatch.setattr(_limits, "PAGE_SIZE", 200)
+    monkeypatch.setattr(limits, "PAGE_SIZE", 200)
     browser, form = await made.browser("operator"), {"matching": "text=picked", "confirmed": "1"}
     while True:
         page = await browser.post("/runs/bulk", data={**form, "action": action})
@@ -228,7 +229,7 @@ def test_the_terminal_rejects_an_empty_part_of_a_filter(capsys, tmp_path):
 
 @pytest.mark.slow
 async def test_the_server_drops_no_part_of_a_filter(monkeypatch):
-    monkeypatch.setattr(_limits, "PAGE_SIZE", 200)
+    monkeypatch.setattr(limits, "PAGE_SIZE", 200)
     async with world() as made:
         run, browser = await leaf.start(False), await made.browser("operator")
         await browser.post("/runs/bulk", data={"action": "cancel", "matching": "status=failed", "confirmed": "1"})

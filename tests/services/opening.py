@@ -11,8 +11,8 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._clock import Clock, to_datetime
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._foundation.clock import Clock, to_datetime
 from osprotocol._services.audit_log import first_altered_record
 from osprotocol._services.services import Services
 from osprotocol._sqlite.backend import SqliteBackend

@@ -3,7 +3,7 @@
 from datetime import timedelta
 
 from osprotocol import Context, testing, workflow
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._services.pruner import Pruner
 from osprotocol.cli.retention import pruning
 from tests.services.opening import engine_of, services_of

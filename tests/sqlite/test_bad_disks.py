@@ -14,7 +14,7 @@ import apsw
 import pytest
 
 from osprotocol import RunStatus, connect, step, workflow
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._sqlite import database
 from osprotocol._sqlite.database import check_filesystem, filesystem_of, find_database
 from osprotocol.context import Context

@@ -10,8 +10,8 @@ from datetime import timedelta
 from typing import Any
 
 from osprotocol import ApprovalConfig, Client, Context, Limit, connect, workflow
-from osprotocol._clock import to_datetime
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_request
 from osprotocol._lifecycle.state import RequestState

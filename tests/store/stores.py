@@ -10,8 +10,8 @@ from typing import Any
 
 import apsw
 
-from osprotocol._clock import SystemClock
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._sqlite.store import Store
 from osprotocol._store.interface import CommitBatch
@@ -91,7 +91,7 @@ def as_ordinary_user(path: Path) -> str:
     """What opening the database says to a user who is not root."""
     code = (
         "import os, sys, pathlib\n"
-        "from osprotocol._sqlite.store import Store; from osprotocol._clock import SystemClock\n"
+        "from osprotocol._sqlite.store import Store; from osprotocol._foundation.clock import SystemClock\n"
         f"if os.geteuid() == 0: os.setgroups([]); os.setgid({NOBODY}); os.setuid({NOBODY})\n"
         "try: Store(pathlib.Path(sys.argv[1]), SystemClock()); print('opened')\n"
         "except Exception as error: print(type(error).__name__, error)"

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from osprotocol import ApprovalConfig, Context, RunOptions, Timeout, connect, step, workflow
-from osprotocol import _limits as limits
-from osprotocol._ids import Ids, check_id, check_name, derived_id
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import Ids, check_id, check_name, derived_id
 from osprotocol.errors import (
     IdempotencyConflictError,
     InvalidNameError,

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, SecretStr
 
 from osprotocol import Context, step, workflow
-from osprotocol._limits import ARGUMENTS_BYTES, TITLE_CHARACTERS
+from osprotocol._foundation.limits import ARGUMENTS_BYTES, TITLE_CHARACTERS
 from osprotocol._runtime.arguments import excerpt, titled
 from osprotocol._text.titles import Title
 from osprotocol._values.json import encode

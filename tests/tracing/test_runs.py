@@ -315,7 +315,7 @@ async def test_a_failing_processor_is_logged_and_fails_no_run(
     def fail(*args: Any, **kwargs: Any) -> None:
         raise OSError(f"collector is down in {method}")
 
-    monkeypatch.setattr("osprotocol._error_log._QUIET_S", -1)
+    monkeypatch.setattr("osprotocol._tracing.error_log._QUIET_S", -1)
     traces.configure(type("Failing", (SpanProcessor,), {method: fail})())
     async with opened():
         assert await (await child.start()).result is None

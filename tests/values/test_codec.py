@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, PlainSerializer, SecretBytes, SecretStr, TypeAdapter
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._runtime.arguments import arguments_digest
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
@@ -203,10 +203,10 @@ def nested(depth: int) -> Any:
 
 def test_nesting_up_to_the_limit_is_taken() -> None:
     """JSON_DEPTH levels are fine."""
-    assert dumped(Any, nested(_limits.JSON_DEPTH)) == nested(_limits.JSON_DEPTH)
+    assert dumped(Any, nested(limits.JSON_DEPTH)) == nested(limits.JSON_DEPTH)
 
 
-@pytest.mark.parametrize("depth", [_limits.JSON_DEPTH + 2, 100_000])
+@pytest.mark.parametrize("depth", [limits.JSON_DEPTH + 2, 100_000])
 def test_nesting_over_the_limit_is_refused(depth: int) -> None:
     """With the limit's name, and without Python's recursion limit."""
     assert "JSON_DEPTH = 64" in problem(Any, nested(depth))[1]
@@ -214,7 +214,7 @@ def test_nesting_over_the_limit_is_refused(depth: int) -> None:
 
 def test_nesting_over_the_limit_is_refused_with_a_declared_type_too() -> None:
     """A type as loose as `list` does not lift the limit."""
-    assert "JSON_DEPTH = 64" in problem(list[Any], nested(_limits.JSON_DEPTH + 2))[1]
+    assert "JSON_DEPTH = 64" in problem(list[Any], nested(limits.JSON_DEPTH + 2))[1]
 
 
 def test_a_value_that_contains_itself_is_refused() -> None:
@@ -231,13 +231,13 @@ def test_size_is_limited_by_name() -> None:
     with pytest.raises(
         LimitExceededError, match=r"result of step 'load': [\d,]+ bytes, over the limit VALUE_BYTES = 67,108,864"
     ):
-        Codec[Any](str, "result of step 'load'").dump("x" * _limits.VALUE_BYTES)
+        Codec[Any](str, "result of step 'load'").dump("x" * limits.VALUE_BYTES)
 
 
 def test_size_counts_bytes_not_characters() -> None:
     """Two bytes each."""
     with pytest.raises(LimitExceededError):
-        Codec[Any](str, "value").dump("é" * (_limits.VALUE_BYTES // 2))
+        Codec[Any](str, "value").dump("é" * (limits.VALUE_BYTES // 2))
 
 
 # ---------------------------------------------------------------------------------------- what comes back
@@ -408,7 +408,7 @@ def test_text_from_outside_is_bounded_in_depth() -> None:
 @pytest.mark.parametrize("innermost", ["[]", "{}", "[1]"])
 def test_text_from_outside_is_as_deep_as_can_be_stored(innermost: str) -> None:
     """An empty list or object is a level too."""
-    deepest = "[" * (_limits.JSON_DEPTH - 1) + innermost + "]" * (_limits.JSON_DEPTH - 1)
+    deepest = "[" * (limits.JSON_DEPTH - 1) + innermost + "]" * (limits.JSON_DEPTH - 1)
     assert dumped(Any, parse(deepest, "answer")) == json.loads(deepest)
     with pytest.raises(InvalidValueError, match="JSON_DEPTH"):
         parse(f"[{deepest}]", "answer")
@@ -417,7 +417,7 @@ def test_text_from_outside_is_as_deep_as_can_be_stored(innermost: str) -> None:
 def test_text_from_outside_is_bounded_in_bytes() -> None:
     """Characters of more than one byte count as their bytes."""
     with pytest.raises(LimitExceededError, match="VALUE_BYTES"):
-        parse('"' + "é" * (_limits.VALUE_BYTES // 2) + '"', "answer")
+        parse('"' + "é" * (limits.VALUE_BYTES // 2) + '"', "answer")
 
 
 def test_a_path_is_written_like_code() -> None:

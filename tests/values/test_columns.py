@@ -20,7 +20,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._runtime.arguments import Arguments
 from osprotocol._values.identity.copies import Copier
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, kind_of
@@ -272,7 +272,7 @@ def test_plain_data_of_an_open_type_is_stored_as_after_a_closer_look() -> None:
 def test_depth_is_that_of_the_deepest_part(more: int) -> None:
     choose = random.Random(more).choice
     value: Any = "]]"
-    for _ in range(_limits.JSON_DEPTH + more):
+    for _ in range(limits.JSON_DEPTH + more):
         value = choose([[value], {"[": value}, ['\\"[', value, 1]])
     assert is_too_deep(json.dumps(value).encode()) == bool(more)
 

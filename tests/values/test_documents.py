@@ -6,7 +6,8 @@ import pickle
 import pytest
 from pydantic import AnyHttpUrl
 
-from osprotocol import File, Link, _limits
+from osprotocol import File, Link
+from osprotocol._foundation import limits
 from osprotocol._text.facts import facts_in
 from osprotocol._values.attachments import attachment_of, describe, link_of
 from osprotocol._values.serialization.codec import Codec
@@ -33,7 +34,7 @@ def test_a_file_whose_content_is_not_that_of_its_digest_is_rejected():
 
 
 def test_a_file_over_the_limit_is_rejected(monkeypatch):
-    monkeypatch.setattr(_limits, "VALUE_BYTES", 3)
+    monkeypatch.setattr(limits, "VALUE_BYTES", 3)
     with pytest.raises(LimitExceededError, match=r"file 'a\.txt'"):
         File(b"four", "a.txt")
 

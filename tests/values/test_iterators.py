@@ -14,7 +14,7 @@ from uuid import UUID
 import pytest
 from pydantic import BaseModel
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.iterators import Allowance
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -67,8 +67,8 @@ IDS = ["list", "set", "range", "Iterable", "in a dict", "nested", "together", "m
 
 @pytest.fixture
 def _low_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_limits, "VALUE_BYTES", 100_000)
-    monkeypatch.setattr(_limits, "ITERATOR_BYTES", 200_000)
+    monkeypatch.setattr(limits, "VALUE_BYTES", 100_000)
+    monkeypatch.setattr(limits, "ITERATOR_BYTES", 200_000)
 
 
 @pytest.mark.usefixtures("_low_limits")
@@ -135,7 +135,7 @@ def row(number: int) -> Row:
 def test_a_generator_is_stored_as_its_list_although_its_models_exceed_the_limit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(_limits, "ITERATOR_BYTES", 200_000)
+    monkeypatch.setattr(limits, "ITERATOR_BYTES", 200_000)
     codec = Codec[Any](list[Row], "value")
     assert codec.dump(map(row, range(1_000)))[0] == codec.dump(list(map(row, range(1_000))))[0]
 

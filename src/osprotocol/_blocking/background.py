@@ -20,11 +20,11 @@ from osprotocol._blocking.forks import held_lock, unpatched
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
-from osprotocol._clock import monotonic_s
-from osprotocol._error_log import ErrorLog
-from osprotocol._platform import after_any_fork, at_fork, notice_fork
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
 from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_MS, identity_of
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.client import Client
 from osprotocol.connect import connect
 

@@ -14,7 +14,7 @@ from typing import Any, Final, Generic, TypeVar
 from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
 from osprotocol._client.responder import current_prompt
-from osprotocol._tasks import start_task
+from osprotocol._foundation.tasks import start_task
 from osprotocol._tracing.contexts import given_context
 from osprotocol._tracing.provider import caller_context
 from osprotocol.engine import acting, callback_starters

@@ -11,10 +11,10 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from osprotocol._clock import monotonic_s
 from osprotocol._engine.runs.start import StartCommands, accept
 from osprotocol._engine.views.snapshots import StoredUpdate
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.transaction import Operation, Transaction

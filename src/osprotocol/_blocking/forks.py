@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
-from osprotocol._platform import at_fork
+from osprotocol._foundation.platform import at_fork
 
 _LOOK_S: Final = 0.001
 _LOOKS: Final = 10_000

@@ -11,7 +11,6 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from osprotocol import _limits
 from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.mirror import Mirror, mirrored
 from osprotocol._blocking.mirrors import ExecutionMirror, RequestMirror, ScheduleMirror
@@ -20,7 +19,8 @@ from osprotocol._client.caller import current_caller
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.pagination import Listing
 from osprotocol._client.responder import Responder, current_prompt
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._schedule import Schedule
 from osprotocol.client import Client
 from osprotocol.errors import InvalidOptionError, NoClientError, RunNotFoundError, UncommittedRunError
@@ -251,7 +251,7 @@ class BlockingListing(Generic[T]):
     def _read(self, cursor: str | None) -> tuple[tuple[T, ...], str | None]:
         async def read(client: Client) -> tuple[tuple[T, ...], str | None]:
             listing = self._make(client)
-            page = await (listing if cursor is None else listing._read(_limits.PAGE_SIZE, cursor))
+            page = await (listing if cursor is None else listing._read(limits.PAGE_SIZE, cursor))
             return mirrored(page.items, self._way), page.next_cursor
 
         return self._way.call(read)

@@ -11,9 +11,9 @@ from typing import Any, Generic, Literal, TypeVar, overload
 
 from pydantic import TypeAdapter
 
-from osprotocol import _limits
 from osprotocol._blocking.handles import BlockingExecution, BlockingListing, BlockingRequest, BlockingSchedule
 from osprotocol._blocking.mirror import Mirror
+from osprotocol._foundation import limits
 from osprotocol._run import Run
 from osprotocol.client import Labels, Statuses
 from osprotocol.documents import File
@@ -59,7 +59,7 @@ class ClientMirror(Mirror):
         continued: bool | None = None,
         children: bool | None = None,
         arguments: str | None = None,
-        limit: int = _limits.PAGE_SIZE_DEFAULT,
+        limit: int = limits.PAGE_SIZE_DEFAULT,
         cursor: str | None = None,
     ) -> BlockingListing[RunSnapshot]: ...
     def requests(
@@ -69,7 +69,7 @@ class ClientMirror(Mirror):
         person: str | None = None,
         kind: str | None = None,
         run_id: str | None = None,
-        limit: int = _limits.PAGE_SIZE_DEFAULT,
+        limit: int = limits.PAGE_SIZE_DEFAULT,
         cursor: str | None = None,
     ) -> BlockingListing[BlockingRequest]: ...
     def find_request(self, request_id: str) -> tuple[BlockingExecution[Any], BlockingRequest]: ...
@@ -140,7 +140,7 @@ class ExecutionMirror(Mirror, Generic[R_co]):
     def wait(self, timeout: float | timedelta | None = None) -> RunStatus: ...
     def read_value(self, large: LargeValue) -> Any: ...
     def steps(self) -> list[StepRecord]: ...
-    def read_logs(self, after: int = 0, limit: int = _limits.PAGE_SIZE) -> list[LogLine]: ...
+    def read_logs(self, after: int = 0, limit: int = limits.PAGE_SIZE) -> list[LogLine]: ...
     def events(self, after: int = 0) -> Iterator[Event]: ...
     def parts(self) -> Iterator[Part]: ...
     def stream(self, after: str | None = None) -> Iterator[StreamItem]: ...

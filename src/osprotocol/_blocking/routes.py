@@ -15,7 +15,7 @@ from osprotocol._blocking.background import background, leaving_nothing
 from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
 from osprotocol._blocking.forks import no_fork
 from osprotocol._client.current import Connected, Target, callback_by_thread, connected
-from osprotocol._platform import is_uwsgi_master
+from osprotocol._foundation.platform import is_uwsgi_master
 from osprotocol.client import Client
 from osprotocol.connect import target_of
 from osprotocol.errors import BlockingCallError, EngineClosedError, ForkedProcessError

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._client.responder import Prompt, Responder, current_prompt
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol.errors import RequestClosedError, RequestNotFoundError, StaleRequestError
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus

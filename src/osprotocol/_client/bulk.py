@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Literal, NamedTuple
 
-from osprotocol import _limits
 from osprotocol._client.responder import check_command, check_text
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
 from osprotocol.engine import Engine, Filter, runs_of, to_retry
@@ -157,7 +157,7 @@ async def steer(
     engine: Engine, run_ids: Sequence[str], command: c.Steering, found: Sequence[RunSnapshot] = ()
 ) -> AsyncIterator[BulkResult]:
     """Yield a result for each run. `found` has the same runs, if a `Selector` has found them."""
-    if engine.name == "http" and len(run_ids) > _limits.PAGE_SIZE:  # a server orders only the runs of one request
+    if engine.name == "http" and len(run_ids) > limits.PAGE_SIZE:  # a server orders only the runs of one request
         if isinstance(command, c.Cancel):
             for result in await _cancel_in_requests(engine, run_ids, command, list(found)):
                 yield result

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Generator
 from typing import Any, Generic, TypeVar
 
-from osprotocol import _compat, _limits
+from osprotocol import _compat
+from osprotocol._foundation import limits
 from osprotocol.engine import every
 from osprotocol.protocol.events import Page
 
@@ -29,4 +30,4 @@ class Listing(Generic[T]):
         return self._read(self._limit, self._cursor).__await__()
 
     def __aiter__(self) -> AsyncIterator[T]:
-        return every(lambda cursor: self._read(_limits.PAGE_SIZE, cursor or self._cursor))
+        return every(lambda cursor: self._read(limits.PAGE_SIZE, cursor or self._cursor))

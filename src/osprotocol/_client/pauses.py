@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.engine import Engine
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._pauses import PauseInfo, PauseKind
@@ -12,6 +12,6 @@ async def set_paused(
     engine: Engine, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str | None
 ) -> PauseInfo:
     """Check the reason, and pause or resume."""
-    if reason is not None and (type(reason) is not str or len(reason) > _limits.TEXT_CHARACTERS):
-        raise InvalidOptionError("reason", f"must be text of at most {_limits.TEXT_CHARACTERS} characters")
+    if reason is not None and (type(reason) is not str or len(reason) > limits.TEXT_CHARACTERS):
+        raise InvalidOptionError("reason", f"must be text of at most {limits.TEXT_CHARACTERS} characters")
     return await engine.set_paused(kind, name, paused, reason, by or engine.person)

@@ -6,8 +6,9 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
-from osprotocol import _compat, _limits
-from osprotocol._ids import Ids, check_name, typed_id
+from osprotocol import _compat
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import Ids, check_name, typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
@@ -72,7 +73,7 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
 
 def call_of(name: str, value: Any, id: str | None, by: str | None = None) -> Message:
     """As `message_of`, for a call. It always has an id, so that it can be sent again."""
-    most = _limits.IDEMPOTENCY_KEY_CHARACTERS
+    most = limits.IDEMPOTENCY_KEY_CHARACTERS
     if id is not None and not 0 < len(id := str(id)) <= most:
         raise InvalidOptionError("call.id", f"must have 1 to {most} characters, not {len(id)}")
     id = id or f"{Ids().bits(128):032x}"
@@ -179,6 +180,6 @@ def check_text(text: str | None, what: str) -> str | None:
     Raises:
         LimitExceededError: it is longer than TEXT_CHARACTERS.
     """
-    if text is not None and len(text) > _limits.TEXT_CHARACTERS:
-        raise LimitExceededError(what, len(text), "TEXT_CHARACTERS", _limits.TEXT_CHARACTERS)
+    if text is not None and len(text) > limits.TEXT_CHARACTERS:
+        raise LimitExceededError(what, len(text), "TEXT_CHARACTERS", limits.TEXT_CHARACTERS)
     return text

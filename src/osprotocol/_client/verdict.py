@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.engine import Update
 from osprotocol.errors import CancelVetoedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
-_JUDGED_S = _limits.BEFORE_CANCEL_MS / 1_000 + 1
+_JUDGED_S = limits.BEFORE_CANCEL_MS / 1_000 + 1
 _FINAL_EVENTS = ("run.cancelling", "run.cancelled", "run.cancel-vetoed", "run.completed", "run.failed")
 
 

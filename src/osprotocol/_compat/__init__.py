@@ -24,7 +24,7 @@ from importlib.machinery import ModuleSpec
 from typing import Any, TypeVar, cast
 
 from osprotocol import errors
-from osprotocol._clock import to_datetime, to_ms
+from osprotocol._foundation.clock import to_datetime, to_ms
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])

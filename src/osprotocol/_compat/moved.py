@@ -87,7 +87,7 @@ MODULES: Final = {
     "server.identity": "server.auth.authenticator",
     "server.old_clients": "server.http.old_clients",
     "server.openapi": "server.http.openapi",
-    "server.outbound.retry_after": "_retry_after",
+    "server.outbound.retry_after": "_foundation.retry_after",
     "server.parameters": "server.query_parameters",
     "server.passwords": "server.auth.passwords",
     "server.problems": "server.http.problems",
@@ -164,7 +164,7 @@ NAMES: Final[dict[str, dict[str, str]]] = {
     "server.console.summaries.rows": {"Matter": "RowDetail", "matter_of": "row_detail_of"},
     "server.console.timelines.cache": {"Histories": "TimelineCache"},
     "server.console.timelines.groups": {"MOST": "MAX_ROWS", "MOST_ALONE": "MAX_UNGROUPED", "Wish": "ViewOptions"},
-    "server.console.visible": {"visible_text": "_invisible.mark_invisible"},
+    "server.console.visible": {"visible_text": "_foundation.invisible.mark_invisible"},
     "server.eligibility": {
         "MOST": "MAX_INBOX_REQUESTS",
         "QUESTIONS": "INBOX_KINDS",

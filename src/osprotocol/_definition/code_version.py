@@ -12,7 +12,7 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any
 
-from osprotocol._packages import installed_root
+from osprotocol._foundation.packages import installed_root
 
 _DIGEST_CHARACTERS = 12
 

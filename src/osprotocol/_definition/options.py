@@ -9,8 +9,8 @@ from functools import cache
 from inspect import Parameter
 from typing import Any
 
-from osprotocol._clock import SystemClock
 from osprotocol._definition.transactions import TransactionSource
+from osprotocol._foundation.clock import SystemClock
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 from osprotocol.protocol._camel import to_camel

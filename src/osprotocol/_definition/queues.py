@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from osprotocol._ids import check_name, check_queue
+from osprotocol._foundation.ids import check_name, check_queue
 from osprotocol.errors import InvalidOptionError
 
 DEFAULT_QUEUE = "default"

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 
-from osprotocol._clock import Clock
 from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.watchdog import Watchdog
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation.clock import Clock
 from osprotocol._store.interface import Store, WriteWatcher
 from osprotocol._store.thread import DatabaseThread
 

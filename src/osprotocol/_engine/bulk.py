@@ -11,14 +11,14 @@ from functools import partial
 from itertools import accumulate
 from typing import NamedTuple
 
-from osprotocol import _limits
 from osprotocol._client.bulk import PAUSING, families_in_order, rejected
 from osprotocol._client.verdict import Verdict
-from osprotocol._clock import Clock
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import retry_fork
 from osprotocol._engine.views.lookup import Find, find_each, find_run
-from osprotocol._ids import Ids
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.state import RunState
@@ -67,15 +67,15 @@ class BulkAction:
     def __init__(self, writer: Writer, router: ChangeRouter, clock: Clock, ids: Ids, command: c.Steering) -> None:
         self._writer, self._router, self._clock, self._ids, self._command = writer, router, clock, ids, command
         self._batch: list[_Member] = []
-        self._size = _limits.PAGE_SIZE
+        self._size = limits.PAGE_SIZE
         self._transaction: Transaction | None = None
         self._reached = -1
 
     async def results(self, readers: ReaderPool, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
         """Act on the runs, and yield each result once it is durable."""
         left, who = list[_Member](), acting.get()
-        for at in range(0, len(names), _limits.PAGE_SIZE):
-            page = await readers.read(partial(find_each, names=names[at : at + _limits.PAGE_SIZE], find=find))
+        for at in range(0, len(names), limits.PAGE_SIZE):
+            page = await readers.read(partial(find_each, names=names[at : at + limits.PAGE_SIZE], find=find))
             for name, found in page.items():
                 if isinstance(found, OSProtocolError):
                     yield rejected(name, found)
@@ -98,7 +98,7 @@ class BulkAction:
                 del self._batch[bisect_right(lengths, _EVENTS_AT_ONCE, lo=1) :]
             results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
             left[: len(results)] = [one for one, result in zip(self._batch, results, strict=True) if result is None]
-            self._size = min(2 * self._size, _limits.PAGE_SIZE)
+            self._size = min(2 * self._size, limits.PAGE_SIZE)
             result_by_name.update((result.run_id, result) for result in filter(None, results))
             while unreported and unreported[0] in result_by_name:
                 yield result_by_name[unreported.popleft()]

@@ -11,8 +11,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
-from osprotocol import _limits
-from osprotocol._clock import Clock, SystemClock, to_datetime
 from osprotocol._engine.backend import Backend
 from osprotocol._engine.bulk import BulkAction
 from osprotocol._engine.change_router import ChangeRouter
@@ -44,8 +42,10 @@ from osprotocol._engine.worker.membership import Membership, evict, reap_dead
 from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._exit import process_exit
-from osprotocol._ids import Ids
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock, SystemClock, to_datetime
+from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
@@ -129,8 +129,8 @@ class EmbeddedEngine:
         concurrency: int = 100,
         clock: Clock | None = None,
         ids: Ids | None = None,
-        linger_ms: int = _limits.LINGER_MS,
-        grace_ms: int = _limits.SHUTDOWN_GRACE_MS,
+        linger_ms: int = limits.LINGER_MS,
+        grace_ms: int = limits.SHUTDOWN_GRACE_MS,
         vfs: str | None = None,
         queues: frozenset[str] | None = None,
     ) -> None:
@@ -284,9 +284,9 @@ class EmbeddedEngine:
         who = acting.get()
         start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
         if options is not None and options.connection is not None:
-            if len(data) > _limits.PAYLOAD_BYTES:
+            if len(data) > limits.PAYLOAD_BYTES:
                 what = f"input of workflow {defined.name!r} in your own transaction"
-                raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
+                raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
             start = start._replace(input=data.decode())  # all of it in the one statement
             state = await accept_within(
                 self.store, self.readers, self.writer, defined, start, options, self.clock.now()
@@ -503,7 +503,7 @@ class EmbeddedEngine:
     def recent_logs(self, run_id: str) -> list[str]:
         self._check_open()
         key = self._key_by_id.get(run_id) or self._cache_key(find_run(self.store.here, run_id)).key
-        rows = self.store.here.rows_for_display("newest_logs", (key, _limits.LOG_LINES_IN_MEMORY))
+        rows = self.store.here.rows_for_display("newest_logs", (key, limits.LOG_LINES_IN_MEMORY))
         return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
@@ -652,9 +652,7 @@ class EmbeddedEngine:
 
     async def workers(self) -> list[WorkerInfo]:
         await self._yield_to_loop()
-        rows = await self.readers.read_small(
-            lambda reader: reader.rows_for_display("all_workers", (_limits.PAGE_SIZE,))
-        )
+        rows = await self.readers.read_small(lambda reader: reader.rows_for_display("all_workers", (limits.PAGE_SIZE,)))
         self.store.follow(_OBSERVE_WORKERS_S)  # for the next call: only an observer sees that a heartbeat has stopped
         return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
 

@@ -6,7 +6,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from osprotocol._error_log import ErrorLog
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.engine import Listener, Update
 
 

@@ -9,10 +9,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from osprotocol._clock import Clock, loop_s
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.views.snapshots import StoredUpdate
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import Clock, loop_s
 from osprotocol._lifecycle.calls import ANSWERED, is_answer_to
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
@@ -22,6 +21,7 @@ from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
 from osprotocol._values.large import is_large, large_value_in, placeholder_for, value_in
 from osprotocol.engine import Acting, Message, Update, acting

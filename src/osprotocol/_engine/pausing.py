@@ -7,7 +7,7 @@ import asyncio
 from osprotocol._engine.runs.paused_runs import refill_queues
 from osprotocol._engine.views.pauses import read_pause, stored_pauses, worker_name, workers_of
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._ids import check_name
+from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store.interface import Reader

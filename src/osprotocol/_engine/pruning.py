@@ -8,10 +8,10 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from osprotocol._clock import from_datetime
 from osprotocol._engine.runs import retention
 from osprotocol._engine.views.lists import count_and_ids, last_prunable_key, prunable_keys
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation.clock import from_datetime
 from osprotocol._store import message_scope
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import IN_PAST_CHAPTER

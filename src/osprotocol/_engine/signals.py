@@ -10,8 +10,8 @@ from collections.abc import Callable
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from osprotocol._exit import CLEANUP_S, process_exit
-from osprotocol._platform import STOP_SIGNALS, at_fork
+from osprotocol._foundation.exit import CLEANUP_S, process_exit
+from osprotocol._foundation.platform import STOP_SIGNALS, at_fork
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 

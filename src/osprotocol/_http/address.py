@@ -7,8 +7,8 @@ import os
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
-from osprotocol._encodings import read_text_file
-from osprotocol._urls import PASSWORD_SETTING
+from osprotocol._foundation.encodings import read_text_file
+from osprotocol._foundation.urls import PASSWORD_SETTING
 from osprotocol.errors import InvalidOptionError
 
 

@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
-from osprotocol import _limits
 from osprotocol._client.bulk import ACTION_BY_COMMAND
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.annex import annex_of
 from osprotocol._values.attachments import contents_of, inline
@@ -23,7 +23,7 @@ from osprotocol.protocol.run import RunOptions, refuse_connection
 
 # What an id may be made of; anything else names nothing, and must not become part of a path.
 _STARTS_AT_ONCE = 500
-_BODY_BYTES = _limits.PAYLOAD_BYTES
+_BODY_BYTES = limits.PAYLOAD_BYTES
 _ID = re.compile(r"[a-z0-9][a-z0-9_-]{0,127}", re.ASCII)
 
 

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
+from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.version import __version__
 from osprotocol._http.address import Address, Token
 from osprotocol._http.problems import error_of
 from osprotocol._http.updates import ANNEX
-from osprotocol._ids import Ids
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
 from osprotocol._values.annex import annex_of, annexes_in
-from osprotocol._version import __version__
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,

@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar
 from urllib.parse import quote
 
-from osprotocol import _limits
-from osprotocol._clock import Clock, SystemClock, monotonic_s, to_datetime
-from osprotocol._error_log import ErrorLog, is_refusal
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock, SystemClock, monotonic_s, to_datetime
+from osprotocol._foundation.ids import Ids, check_name
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._http import bodies
 from osprotocol._http.address import Address, Token
 from osprotocol._http.calls import Calls
@@ -23,11 +24,10 @@ from osprotocol._http.parts import parts_of, stream_of
 from osprotocol._http.stream import Stream
 from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load
 from osprotocol._http.watches import Watches
-from osprotocol._ids import Ids, check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
-from osprotocol._tasks import cancel_all, start_task
 from osprotocol._text.alerts import Alerts
+from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol._values.json import encode
 from osprotocol.engine import (
     EventHead,
@@ -268,8 +268,8 @@ class HttpEngine:
         return self._updated(detail, None, 0, reply=load(Request, answer))
 
     async def steer(self, run_ids: Sequence[str], command: c.Steering) -> AsyncIterator[BulkResult]:
-        for at in range(0, len(run_ids), _limits.PAGE_SIZE):
-            for result in await self._steer_page(run_ids[at : at + _limits.PAGE_SIZE], command):
+        for at in range(0, len(run_ids), limits.PAGE_SIZE):
+            for result in await self._steer_page(run_ids[at : at + limits.PAGE_SIZE], command):
                 yield result
 
     @_asking
@@ -337,7 +337,7 @@ class HttpEngine:
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         path, mark = bodies.run_path(run_id), self.watches.mark()
         detail, lines = await asyncio.gather(
-            self.calls.get(path), self.calls.get(path + "/logs", _newest(_limits.LOG_LINES_IN_MEMORY))
+            self.calls.get(path), self.calls.get(path + "/logs", _newest(limits.LOG_LINES_IN_MEMORY))
         )
         self._logs.add(detail["id"], [load(LogLine, line) for line in lines["items"]])
         return self._updated(detail, listener, mark)
@@ -368,7 +368,7 @@ class HttpEngine:
     async def _read_logs(self, run_id: str) -> None:
         last = self._logs.last(run_id)
         try:
-            await self.logs(run_id, last, _limits.PAGE_SIZE if last else -_limits.LOG_LINES_IN_MEMORY)
+            await self.logs(run_id, last, limits.PAGE_SIZE if last else -limits.LOG_LINES_IN_MEMORY)
         except Exception as error:  # noqa: BLE001 - the next one who wants them asks again
             if not is_refusal(error):
                 self._errors.report("cannot read the log of a run", error)
@@ -384,12 +384,12 @@ class HttpEngine:
     async def _numbered(self, path: str, after: int, limit: int) -> list[dict[str, Any]]:
         """What there is at a path above a number, at most `limit`; a negative `limit` gives the newest ones."""
         if limit < 0:
-            if -limit > _limits.PAGE_SIZE:
-                return (await self._numbered(path, 0, _limits.NUMBER))[limit:]
+            if -limit > limits.PAGE_SIZE:
+                return (await self._numbered(path, 0, limits.NUMBER))[limit:]
             return list((await self.calls.get(path, _newest(-limit)))["items"])
         found: list[dict[str, Any]] = []
         while len(found) < limit:
-            size = min(limit - len(found), _limits.PAGE_SIZE)
+            size = min(limit - len(found), limits.PAGE_SIZE)
             page = await self.calls.get(path, {"after": after, "limit": size})
             found += page["items"]
             if page["nextCursor"] is None:
@@ -432,7 +432,7 @@ class HttpEngine:
         """The next page of events that is not empty, if there is one. The server bounds the bytes of a page."""
         path = "/events" if run_id is None else bodies.run_path(run_id, "/events")
         while True:
-            page = await self.calls.get(path, {"after": after, "limit": _limits.PAGE_SIZE})
+            page = await self.calls.get(path, {"after": after, "limit": limits.PAGE_SIZE})
             if page["items"] or page["nextCursor"] is None:
                 return [load(Event, one) for one in page["items"]]
             after = page["nextCursor"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterable
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.protocol.events import LogLine
 
 # Runs whose lines are kept; the one not dealt with for the longest time is forgotten first.
@@ -23,7 +23,7 @@ class RecentLogs:
         known = self._lines_by_run.setdefault(run_id, {})
         self._lines_by_run.move_to_end(run_id)
         known.update((line.number, line.message) for line in lines)
-        for number in sorted(known)[: -_limits.LOG_LINES_IN_MEMORY]:
+        for number in sorted(known)[: -limits.LOG_LINES_IN_MEMORY]:
             del known[number]
         while len(self._lines_by_run) > _RUNS:
             self._lines_by_run.popitem(last=False)

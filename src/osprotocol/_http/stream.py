@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
-from osprotocol._error_log import ErrorLog, describe
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._http.calls import Calls
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol.errors import (
     EngineClosedError,
     NotPermittedError,

@@ -8,11 +8,11 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._error_log import ErrorLog, describe
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._http.bodies import run_path
 from osprotocol._http.calls import Calls
 from osprotocol._http.updates import ReceivedUpdate, load
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol.engine import Listener
 from osprotocol.errors import (
     EngineClosedError,

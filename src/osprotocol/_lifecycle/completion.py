@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from osprotocol._clock import to_iso
+from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle.commands import (
     AwaitStopped,
     Cancel,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.commands import Vote
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
@@ -166,7 +166,7 @@ def change_to(request: RequestState, value: str) -> RequestState:
             problems = (("$", "must not add or change a file; reject the request and ask for another one"),)
     if problems:
         raise InvalidAnswerError(request.id.rpartition("-")[0], request.id, problems)
-    limit = _limits.CHANGES_PER_REQUEST
+    limit = limits.CHANGES_PER_REQUEST
     if request.revision > limit:
         raise LimitExceededError(f"changes of request {request.id}", request.revision, "CHANGES_PER_REQUEST", limit)
     is_as_asked = canonical(decode(value)) == canonical(decode(request.payload))

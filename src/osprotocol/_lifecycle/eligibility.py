@@ -10,8 +10,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
-from osprotocol import _limits
-from osprotocol._invisible import strip_invisible
+from osprotocol._foundation import limits
+from osprotocol._foundation.invisible import strip_invisible
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode, encode, reads_stored
@@ -32,7 +32,7 @@ class _NameCache(dict[str, str]):
         normalized = self._normalize(name)
         if len(self) >= _MAX_CACHED_NAMES:
             self.clear()
-        if len(name) <= _limits.NAME_CHARACTERS:  # a sign-in attempt may send text of any length
+        if len(name) <= limits.NAME_CHARACTERS:  # a sign-in attempt may send text of any length
             self[name] = normalized
         return normalized
 

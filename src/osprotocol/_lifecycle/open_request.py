@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import to_iso
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle.commands import OpenRequest
 from osprotocol._lifecycle.eligibility import check_quorum, identity
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
@@ -25,7 +25,7 @@ def check_open_request_limit(run_id: str, count: int) -> None:
     Raises:
         LimitExceededError: the run is at the limit.
     """
-    limit = _limits.OPEN_REQUESTS_PER_RUN
+    limit = limits.OPEN_REQUESTS_PER_RUN
     if count >= limit:
         raise LimitExceededError(f"open requests of run {run_id}", count + 1, "OPEN_REQUESTS_PER_RUN", limit)
 

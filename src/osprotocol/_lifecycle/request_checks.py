@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import GROUP, check_quorum, identity, is_group
@@ -69,8 +69,8 @@ def check_prompt(prompt: str, what: str) -> str:
     """
     if not str(prompt).strip() or find_problem(prompt) is not None:
         raise InvalidOptionError(what, "must be readable text and not empty")
-    if len(prompt) > _limits.TEXT_CHARACTERS:
-        raise LimitExceededError(what, len(prompt), "TEXT_CHARACTERS", _limits.TEXT_CHARACTERS)
+    if len(prompt) > limits.TEXT_CHARACTERS:
+        raise LimitExceededError(what, len(prompt), "TEXT_CHARACTERS", limits.TEXT_CHARACTERS)
     return prompt
 
 

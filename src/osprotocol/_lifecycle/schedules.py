@@ -6,8 +6,8 @@ from datetime import datetime
 from functools import lru_cache
 from typing import NamedTuple
 
-from osprotocol._clock import US_PER_MS, from_datetime
-from osprotocol._ids import derived_id
+from osprotocol._foundation.clock import US_PER_MS, from_datetime
+from osprotocol._foundation.ids import derived_id
 from osprotocol._lifecycle.ticks import Rule
 from osprotocol._values.json import decode, decode_or
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, cast
 
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.eligibility import required_approvals_of
 from osprotocol._lifecycle.labels import visible

@@ -9,9 +9,9 @@ from itertools import islice, takewhile
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_S, from_datetime, to_datetime
-from osprotocol._durations import read_duration
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_S, from_datetime, to_datetime
+from osprotocol._foundation.durations import read_duration
 from osprotocol._lifecycle.cron import plain_fields
 from osprotocol.errors import InvalidOptionError
 
@@ -127,7 +127,7 @@ def _plain_rule(text: str) -> str:
     if rest.isascii() and rest.isdigit():
         return _EVERY + rest
     seconds = read_duration(rest)
-    if seconds is None or seconds * 1_000 > _limits.DURATION_MS:
+    if seconds is None or seconds * 1_000 > limits.DURATION_MS:
         raise InvalidOptionError("rule", f"{text!r} is not an interval such as 'every 30m', nor five cron fields")
     return rule_text(timedelta(seconds=seconds))
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import to_iso
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import completion, edits, spending
 from osprotocol._lifecycle.commands import (
     AddStarters,
@@ -68,7 +68,7 @@ def check_person(by: str) -> str:
         InvalidNameError: the name is empty, too long or not printable.
     """
     person = identity(by)
-    if not name_key(by) or len(by) > _limits.NAME_CHARACTERS or min(by) < " ":
+    if not name_key(by) or len(by) > limits.NAME_CHARACTERS or min(by) < " ":
         raise InvalidNameError("name of the person", by[:40], "it is empty, too long or not printable")
     return person
 
@@ -256,9 +256,9 @@ def respond(transition: Transition, command: Respond) -> None:
     request = _escalate_if_due(transition, ready[0])
     slot, answer = _voter_slot(transition, request, command), command.answer
     if request.kind == "attention":
-        if len(command.answer) > _limits.PAYLOAD_BYTES:
+        if len(command.answer) > limits.PAYLOAD_BYTES:
             size = len(command.answer)
-            raise LimitExceededError("answer to an attention request", size, "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
+            raise LimitExceededError("answer to an attention request", size, "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
         _check_attention_answer(transition, request, decode(command.answer))
     elif request.schema is not None:
         answer = _checked_answer(transition, request, request.schema, answer)
@@ -503,7 +503,7 @@ def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
         closed_at=None,
         responses="[]",
         revision=request.revision + 1,
-        message=command.message[: _limits.TEXT_CHARACTERS],
+        message=command.message[: limits.TEXT_CHARACTERS],
     )
     transition.put(request)
     transition.emit(

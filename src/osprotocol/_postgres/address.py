@@ -12,7 +12,7 @@ from urllib.parse import quote, unquote, urlencode
 
 from psycopg.pq import Conninfo
 
-from osprotocol._urls import PASSWORD_SETTING, is_postgres
+from osprotocol._foundation.urls import PASSWORD_SETTING, is_postgres
 from osprotocol.errors import InvalidOptionError
 
 ESCAPES: Final = "in a password, write @ as %40, / as %2F, ? as %3F, & as %26 and % as %25"

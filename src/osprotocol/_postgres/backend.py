@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from osprotocol._clock import Clock
 from osprotocol._engine.backend import Backend
+from osprotocol._foundation.clock import Clock
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.store import Save, Store

@@ -10,12 +10,12 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from osprotocol._clock import monotonic_s
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres.arrays import numbers
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.notify_payload import NotifyPayload
+from osprotocol._tracing.error_log import ErrorLog
 
 _SHORTEST_S, _LONGEST_S = 0.002, 0.1
 """The bounds of the pause between two checks, which is a quarter of the time since the newest transaction was added."""

@@ -12,8 +12,8 @@ import psycopg
 from psycopg.rows import tuple_row
 
 from osprotocol._client.caller import waiting_caller
-from osprotocol._clock import US_PER_MS
 from osprotocol._engine.runs.admission import SIDE
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, row_of

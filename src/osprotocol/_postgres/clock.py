@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 
 
 class ServerClock(SystemClock):

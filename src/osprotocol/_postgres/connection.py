@@ -19,7 +19,7 @@ from psycopg.pq import TransactionStatus
 from psycopg.types.numeric import Int8Dumper
 from psycopg.types.string import StrDumper
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.address import ESCAPES, Address
 from osprotocol._postgres.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
 from osprotocol._postgres.pipeline import Call, Dumped, Pipeline, Result

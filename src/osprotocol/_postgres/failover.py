@@ -8,9 +8,9 @@ from collections.abc import Callable
 from math import inf
 from typing import Final
 
-from osprotocol._clock import monotonic_s
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.connection import Connection, translated
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineError, StoreError
 
 _RETRY_WINDOW_S: Final = 60.0

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from osprotocol._clock import Clock, monotonic_s
+from osprotocol._foundation.clock import Clock, monotonic_s
 from osprotocol._postgres.arrays import numbers
 from osprotocol._postgres.clock import ServerClock
 from osprotocol._postgres.connection import Connection

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from psycopg import errors, sql
 
-from osprotocol._clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._postgres.address import Address, read_address
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.queries import Queries

@@ -9,7 +9,7 @@ from typing import Any
 
 import psycopg
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._postgres.batches import rows_for_each
 from osprotocol._postgres.connection import Connection, translated

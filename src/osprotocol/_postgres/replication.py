@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.connection import Connection
 
 _TRUSTED_S: Final = 3.0

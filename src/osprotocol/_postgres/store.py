@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 import psycopg
 from psycopg import errors
 
-from osprotocol._clock import Clock, monotonic_s
+from osprotocol._foundation.clock import Clock, monotonic_s
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota

@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 from typing import Final, NamedTuple
 
-from osprotocol._clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._postgres.connection import Connection
 
 _COMMIT_S: Final = 0.2

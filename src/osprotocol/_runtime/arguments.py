@@ -18,7 +18,7 @@ from zlib import crc32
 
 from pydantic_core import to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._runtime.compat import old_digests
 from osprotocol._values.identity.bulk_content import WholeContent
 from osprotocol._values.identity.content import as_json, plain
@@ -249,7 +249,7 @@ def titled(title: Title, function: Callable[..., Any], args: tuple[Any, ...], kw
 
 def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
     """The arguments of a call for people, by name: without secrets, and at most ARGUMENTS_BYTES as JSON."""
-    most = _limits.ARGUMENTS_BYTES
+    most = limits.ARGUMENTS_BYTES
     found: dict[str, Any] = redact(_cut(named(function, shown(args, kwargs)), most), fully=True)
     share = most // (2 * len(found) or 1)
     for shorter in _SHORTER:
@@ -338,7 +338,7 @@ def _find_leaves(values: list[Any], path: str, leaves: dict[str, list[Any]]) -> 
 def _defaults(value: Any, path: str, depth: int = 0) -> list[str]:
     """Where the fields stand that have what their type gives them by itself."""
     kind, before = kind_of(value), f"{path}." if path else ""
-    if depth > _limits.JSON_DEPTH or kind == "set":
+    if depth > limits.JSON_DEPTH or kind == "set":
         return []
     found = [f"{before}{name}" for name in fields_at_default(value)] if kind == "record" else []
     for name, child in parts_of(value):

@@ -16,9 +16,9 @@ from concurrent.futures import Executor, Future
 from contextlib import ExitStack
 from typing import Any, Final, ParamSpec, TypeVar
 
-from osprotocol import _limits
-from osprotocol._exit import process_exit
-from osprotocol._tasks import within
+from osprotocol._foundation import limits
+from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.tasks import within
 from osprotocol.errors import InvalidOptionError
 
 P = ParamSpec("P")
@@ -61,7 +61,7 @@ def step_threads(concurrency: int) -> int:
     most = [concurrency]
     for database in settings.DATABASES.values():
         if database.get("ENGINE", "django.db.backends.dummy") != "django.db.backends.dummy":
-            most.append(_limits.DJANGO_STEP_THREADS)
+            most.append(limits.DJANGO_STEP_THREADS)
         if pool := database.get("OPTIONS", {}).get("pool"):  # a step that waits for the pool fails after 30 seconds
             sizes = pool if isinstance(pool, dict) else {}
             most.append(sizes.get("max_size") or sizes.get("min_size") or 4)  # the default of psycopg_pool

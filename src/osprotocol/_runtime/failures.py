@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import RecordedTraceback, TerminalError
 
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
@@ -38,7 +38,7 @@ def text_of(error: BaseException) -> str:
             text = f"{text}: {'; '.join(members)}{f'; and {more} more' if more > 0 else ''}"
     except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
         text = f"(its text cannot be had: {type(failed).__name__})"
-    return text[: _limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
+    return text[: limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
 
 
 def printed(show: Callable[[object], str], obj: object) -> str:
@@ -52,7 +52,7 @@ def printed(show: Callable[[object], str], obj: object) -> str:
 def summary_of(error: BaseException) -> str:
     """Type and text in one line of at most ERROR_CHARACTERS."""
     line = " ".join(f"{type(error).__name__}: {text_of(error)}".split())
-    return line if len(line) <= _limits.ERROR_CHARACTERS else f"{line[: _limits.ERROR_CHARACTERS - 1]}…"
+    return line if len(line) <= limits.ERROR_CHARACTERS else f"{line[: limits.ERROR_CHARACTERS - 1]}…"
 
 
 def error_info(error: BaseException) -> dict[str, Any]:
@@ -92,10 +92,10 @@ def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:
     if not has_frames:
         return None
     text = _HEADING.sub("", "".join(told.format())).rstrip().encode("utf-8", "replace").decode()
-    if len(text) <= _limits.TRACEBACK_CHARACTERS:
+    if len(text) <= limits.TRACEBACK_CHARACTERS:
         return text
     # What began it stands first, what it ended in last.
-    half = _limits.TRACEBACK_CHARACTERS // 2
+    half = limits.TRACEBACK_CHARACTERS // 2
     return f"{text[:half]}\n[... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
 
 

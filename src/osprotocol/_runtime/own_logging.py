@@ -7,7 +7,13 @@ import sys
 from collections.abc import Callable
 from typing import Final
 
-from osprotocol._packages import INSTRUMENTATION, application_packages, is_infrastructure, is_installed, package_of
+from osprotocol._foundation.packages import (
+    INSTRUMENTATION,
+    application_packages,
+    is_infrastructure,
+    is_installed,
+    package_of,
+)
 
 _FRONT_ENDS: Final = INSTRUMENTATION | {"logging", "loguru", "structlog"}
 """Packages that log for their callers."""

@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from osprotocol._packages import is_infrastructure, is_installed, package_of
+from osprotocol._foundation.packages import is_infrastructure, is_installed, package_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._values.inspection.columns import address
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, is_native, kind_of, parts_of

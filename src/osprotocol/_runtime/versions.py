@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple, TypeAlias
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_MS
 from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode_or
@@ -65,7 +65,7 @@ class Peer(NamedTuple):
         if self.abandoned_threads is None:
             return True
         is_responsive = silent_since(self.seen_at, None, now) is None
-        return is_responsive and self.stopped_at is None and self.abandoned_threads <= _limits.ABANDONED_THREADS
+        return is_responsive and self.stopped_at is None and self.abandoned_threads <= limits.ABANDONED_THREADS
 
     def definition_for(self, run: RunState, load: Load) -> Definition | None:
         """The workflow with which it would execute a run; None if it does not execute that run."""
@@ -148,7 +148,7 @@ def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
         holds_since: the oldest of the last changes of the runs that it holds; None without any.
         now: the time.
     """
-    most_us = _limits.SILENT_WORKER_MS * US_PER_MS
+    most_us = limits.SILENT_WORKER_MS * US_PER_MS
     if holds_since is not None and now - max(seen_at, holds_since) > most_us:
         return max(seen_at, holds_since)
-    return seen_at if now - seen_at > _limits.IDLE_HEARTBEAT_MS * US_PER_MS + most_us else None
+    return seen_at if now - seen_at > limits.IDLE_HEARTBEAT_MS * US_PER_MS + most_us else None

@@ -7,8 +7,8 @@ from datetime import datetime
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from osprotocol._clock import from_datetime, to_datetime
 from osprotocol._engine.views.snapshots import wire_request, with_whole_value
+from osprotocol._foundation.clock import from_datetime, to_datetime
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.audit import entry_of_row
 from osprotocol._store.database import Database

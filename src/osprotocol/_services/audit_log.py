@@ -8,9 +8,9 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from osprotocol import _limits
 from osprotocol._engine.views.lists import one_of
 from osprotocol._engine.views.lookup import find_run
+from osprotocol._foundation import limits
 from osprotocol._services.accounts.users import Users
 from osprotocol._services.audit_export import read_decisions
 from osprotocol._store.audit import entry_of_row, first_altered
@@ -48,7 +48,7 @@ class AuditLog:
         request: str | None = None,
         workflows: Collection[str] | None = None,
         before: int | None = None,
-        limit: int = _limits.PAGE_SIZE_DEFAULT,
+        limit: int = limits.PAGE_SIZE_DEFAULT,
     ) -> list[AuditEntry]:
         """Return the records with a number below `before`, newest first, filtered by person, run or request.
 
@@ -126,4 +126,4 @@ def _full_id(reader: Reader, run: str) -> str:
 
 def _storable(name: str) -> str:
     """Return an untrusted name, shortened and as valid UTF-8."""
-    return name[: _limits.NAME_CHARACTERS].encode("utf-8", "replace").decode() or "unknown"
+    return name[: limits.NAME_CHARACTERS].encode("utf-8", "replace").decode() or "unknown"

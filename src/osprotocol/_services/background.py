@@ -7,11 +7,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Final, NamedTuple, Self, TypeVar
 
-from osprotocol._clock import US_PER_S, monotonic_s
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import US_PER_S, monotonic_s
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineClosedError
 
 T = TypeVar("T")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol._services.accounts.links import Links
 from osprotocol._services.accounts.open_requests import OpenRequests
 from osprotocol._services.accounts.reassignment import Reassigner

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from osprotocol._clock import Clock
 from osprotocol._engine.backend import Backend
+from osprotocol._foundation.clock import Clock
 from osprotocol._sqlite.filewatch import watch_file
 from osprotocol._sqlite.sqlite3_guard import install_sqlite3_guard
 from osprotocol._sqlite.store import Store

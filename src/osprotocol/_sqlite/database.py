@@ -13,14 +13,14 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._platform import check_embedded
+from osprotocol._foundation.platform import check_embedded
 
 try:
     import fcntl
 except ImportError:  # not a POSIX system; connect() refuses before this matters
     fcntl = None  # type: ignore[assignment]
 
-from osprotocol._clock import monotonic_s, stand_still
+from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._store.queries import read_sql
 from osprotocol.engine import name_of_user
 from osprotocol.errors import (

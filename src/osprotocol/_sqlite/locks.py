@@ -21,8 +21,8 @@ from typing import Final
 
 import apsw
 
-from osprotocol._clock import monotonic_s, stand_still
-from osprotocol._platform import after_any_fork, at_fork, notice_fork
+from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
 from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
 from osprotocol.errors import EngineError
 

@@ -17,9 +17,9 @@ from typing import Any
 
 import apsw
 
-from osprotocol import _limits
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.accounting import stop_if_unclaimed
 from osprotocol._runtime.core.attempt import Attempt
@@ -70,7 +70,7 @@ async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[R
         engine = EmbeddedEngine(copy, backend=SqliteBackend(), durability="off")
         try:
             last = 0
-            while found := engine.store.here.rows("unfinished_runs", (last, workflow, _limits.PAGE_SIZE)):
+            while found := engine.store.here.rows("unfinished_runs", (last, workflow, limits.PAGE_SIZE)):
                 for last, run_id, name in found:
                     try:
                         state = engine.store.here.load(last)
@@ -117,10 +117,10 @@ class ReplayCheck(Attempt):
     async def result(self) -> str | None:
         """Return why the run would not continue; None if it would."""
         try:
-            async with asyncio.timeout(_limits.REHEARSAL_MS / 1_000):
+            async with asyncio.timeout(limits.REHEARSAL_MS / 1_000):
                 await self._ended.wait()
         except TimeoutError:
-            how = f"awaited something that is not from its context for over {_limits.REHEARSAL_MS} ms"
+            how = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
             if not stop_if_unclaimed(self, f"it {how}"):
                 self.leave(None)
                 return f"Its code {how}"

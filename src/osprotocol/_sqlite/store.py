@@ -15,8 +15,7 @@ from typing import Any
 
 import apsw
 
-from osprotocol._clock import Clock
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import Clock
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
 from osprotocol._sqlite.backup import backup
@@ -47,6 +46,7 @@ from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, Interest
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol.errors import (
     CorruptDatabaseError,

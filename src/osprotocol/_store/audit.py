@@ -6,8 +6,8 @@ import hashlib
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
-from osprotocol._clock import to_datetime
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import to_datetime
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import payload_of
 from osprotocol._lifecycle.state import RequestState, RunState

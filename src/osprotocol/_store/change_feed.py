@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from osprotocol._clock import loop_s
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import Store, WriteWatcher
 from osprotocol._store.transaction import Change
+from osprotocol._tracing.error_log import ErrorLog
 
 _POLL_S = 0.025
 _SOON_S = 0.001

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple, get_args
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode

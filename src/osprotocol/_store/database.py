@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-from osprotocol._clock import Clock
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._store.interface import Reader, Store
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
@@ -59,7 +59,7 @@ def _veto_text(request: RequestState) -> str | None:
     votes = [one for one in decode(request.responses) if not one["approved"]]
     names, reasons = ", ".join(one["by"] for one in votes), "; ".join(filter(None, (one["reason"] for one in votes)))
     text = f"{VETO} this, because {names} rejected it in request {request.id}{reasons and ': '}{reasons}"
-    return text[: _limits.TEXT_CHARACTERS]
+    return text[: limits.TEXT_CHARACTERS]
 
 
 def has_veto(transaction: Transaction, key: int) -> bool:

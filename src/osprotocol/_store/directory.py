@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any
 
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.eligibility import (
     DenialReason,
     Eligibility,

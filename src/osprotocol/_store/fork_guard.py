@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._platform import after_any_fork, notice_fork
+from osprotocol._foundation.platform import after_any_fork, notice_fork
 from osprotocol.errors import ForkedProcessError
 
 _forks = 0

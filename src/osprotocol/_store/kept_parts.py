@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
@@ -63,7 +63,7 @@ def _insert(transaction: Transaction, key: int, segments: Sequence[Segment]) -> 
 def _compact(transaction: Transaction, key: int) -> None:
     """Delete the oldest rows beyond the limit, and merge small ones. Each part keeps its number and event."""
     rows = transaction.rows("kept_sizes", key, 0)
-    excess, filled = sum(size for _, size in rows) - _limits.KEPT_STREAM_BYTES, ROW_BYTES
+    excess, filled = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, ROW_BYTES
     dropped: list[int] = []
     groups: list[list[int]] = []
     for number, size in rows:

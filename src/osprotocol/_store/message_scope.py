@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Literal, NamedTuple
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import ALL_ROWS, scalar
 from osprotocol._store.reader import Reader

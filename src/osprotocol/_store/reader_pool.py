@@ -7,9 +7,9 @@ import threading
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from osprotocol._error_log import ErrorLog, is_refusal
 from osprotocol._store.interface import Reader, Store
 from osprotocol._store.thread import DatabaseThread
+from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol.errors import EngineClosedError, OSProtocolError
 
 T = TypeVar("T")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from osprotocol._clock import to_iso
+from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.holds import RESTORED, attention_for

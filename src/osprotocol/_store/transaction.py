@@ -13,7 +13,6 @@ from contextlib import AbstractContextManager, contextmanager
 from operator import attrgetter
 from typing import Any, NamedTuple, Protocol
 
-from osprotocol._error_log import is_refusal
 from osprotocol._lifecycle.commands import (
     AddStarters,
     CarryOver,
@@ -45,6 +44,7 @@ from osprotocol._lifecycle.state import (
 from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of, split_text
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
+from osprotocol._tracing.error_log import is_refusal
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.json import encode
 from osprotocol._values.large import Large, large_value_in

@@ -14,11 +14,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from osprotocol._clock import loop_s
-from osprotocol._error_log import ErrorLog, is_refusal
+from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import CommitBatch, Store
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol.errors import EngineClosedError, WrongLoopError
 
 T = TypeVar("T")

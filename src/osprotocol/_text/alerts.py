@@ -9,8 +9,8 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeAlias
 
-from osprotocol._clock import monotonic_s
-from osprotocol._invisible import escape_invisible
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._values.redaction import redact_text
 
 _LOGGED_INDIVIDUALLY = 3

@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any, Final
 
-from osprotocol._invisible import mark_invisible, replace_invisible
+from osprotocol._foundation.invisible import mark_invisible, replace_invisible
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.audit import Decision, DecisionVote
 

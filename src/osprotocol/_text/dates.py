@@ -9,7 +9,7 @@ from typing import Final
 
 from pydantic_core import to_jsonable_python
 
-from osprotocol._durations import read_duration
+from osprotocol._foundation.durations import read_duration
 from osprotocol._lifecycle.ticks import zone_named
 from osprotocol._text.numbers import AmbiguousError, Mark, plain_digits
 from osprotocol.errors import InvalidOptionError

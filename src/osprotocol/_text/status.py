@@ -9,7 +9,7 @@ import re
 from datetime import timedelta
 from typing import Final, assert_never
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.eligibility import identity, name_key
 from osprotocol._lifecycle.state import RequestState
@@ -102,7 +102,7 @@ def next_try(until: timedelta) -> str:
 def error_line(type: str, message: str) -> str:
     """Return an error in one bounded line. The names of our wrapper errors add nothing, and are left out."""
     text = message if type in _WRAPPER_ERRORS and message else f"{type}: {message}"
-    return text if len(text) <= _limits.ERROR_CHARACTERS else f"{text[: _limits.ERROR_CHARACTERS - 1]}…"
+    return text if len(text) <= limits.ERROR_CHARACTERS else f"{text[: limits.ERROR_CHARACTERS - 1]}…"
 
 
 # ------------------------------------------------------------------- requests

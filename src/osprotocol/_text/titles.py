@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from pydantic import PydanticUserError, TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK, is_declared_secret, is_secret_field, redact_text
 from osprotocol._values.schemas.reader import child_branches, schemas_at, types_of
@@ -71,7 +71,7 @@ class Title:
             literal if field is None else literal + _value_text(field, arguments) for literal, field in self._pieces
         )
         line = " ".join(redact_text(text).replace("\x00", "␀").split()).encode("utf-8", "replace").decode()
-        limit = _limits.TITLE_CHARACTERS
+        limit = limits.TITLE_CHARACTERS
         return line if len(line) <= limit else f"{line[: limit - 1]}…"
 
 

@@ -1,1 +1,1 @@
-"""Traces with OpenTelemetry, for applications that have configured it."""
+"""Observability: traces for applications that have configured OpenTelemetry, and the error log of background loops."""

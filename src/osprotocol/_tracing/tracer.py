@@ -12,9 +12,9 @@ from opentelemetry import context as contexts
 from opentelemetry import trace
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.version import __version__
 from osprotocol._tracing.contexts import AFTER, UNDER, from_headers, to_headers
-from osprotocol._version import __version__
+from osprotocol._tracing.error_log import ErrorLog
 
 Attributes: TypeAlias = Mapping[str, str | int | float]
 _SCOPE = "osprotocol"

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic_core import from_json, to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidValueError
 
 Notes: TypeAlias = dict[str, Any]
@@ -72,7 +72,7 @@ def notes_in(text: str | bytes) -> Notes:
         return {}
     try:
         data = int(bits, 2).to_bytes(len(bits) // 8)
-        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(data, _limits.VALUE_BYTES))
+        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(data, limits.VALUE_BYTES))
     except (zlib.error, OverflowError) as error:
         raise ValueError(str(error)) from None
     if not isinstance(notes, dict):

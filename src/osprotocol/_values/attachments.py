@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
-from osprotocol._invisible import strip_invisible
+from osprotocol._foundation.invisible import strip_invisible
 from osprotocol._values.json import decode
 from osprotocol.documents import FILE, LINK, File, Link, contents_in
 from osprotocol.errors import InvalidValueError

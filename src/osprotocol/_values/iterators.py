@@ -16,7 +16,7 @@ from uuid import UUID
 
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.inspection.columns import Table, address, flat, without_collections
 from osprotocol._values.inspection.kinds import (
     SCALARS,
@@ -96,7 +96,7 @@ class Allowance:
     def _hold(self, batch: list[Any]) -> Iterable[Any]:
         """Objects stay as they are until they fill half of ITERATOR_BYTES. After that, they count by their JSON."""
         classes = classes_in(batch)
-        if self._loose_bytes < _limits.ITERATOR_BYTES // 2 and not classes <= _FLAT:
+        if self._loose_bytes < limits.ITERATOR_BYTES // 2 and not classes <= _FLAT:
             self._loose_bytes += _size_of(batch)
             return batch
         with suppress(PydanticSerializationError, RecursionError):
@@ -152,7 +152,7 @@ class Allowance:
 
     @staticmethod
     def _check(what: str, size: int, limit_name: str) -> None:
-        if size > (limit := getattr(_limits, limit_name)):
+        if size > (limit := getattr(limits, limit_name)):
             raise LimitExceededError(what, size, limit_name, limit)
 
 

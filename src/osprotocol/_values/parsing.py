@@ -8,12 +8,12 @@ from typing import Any
 
 from pydantic_core import from_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.problems import find_problem, path_to
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 
-def parse(data: bytes | str, what: str, *, limit: int = _limits.VALUE_BYTES, name: str = "VALUE_BYTES") -> Any:
+def parse(data: bytes | str, what: str, *, limit: int = limits.VALUE_BYTES, name: str = "VALUE_BYTES") -> Any:
     """JSON text from outside, strictly: no NaN, no key twice, bounded in size and depth.
 
     Raises:
@@ -36,7 +36,7 @@ def parse(data: bytes | str, what: str, *, limit: int = _limits.VALUE_BYTES, nam
 def _is_shallow_and_finite(value: Any) -> bool:
     """Parsed JSON can have no other problem. This builds no paths, and is several times as fast as `find_problem`."""
     level = [value]
-    for _ in range(_limits.JSON_DEPTH):
+    for _ in range(limits.JSON_DEPTH):
         below: list[Any] = []
         for one in level:
             kind = type(one)

@@ -7,13 +7,13 @@ from typing import Any
 
 from pydantic import BaseModel, SecretBytes, SecretStr, ValidationError
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.inspection.kinds import parts_of
 
 Problems = tuple[tuple[str, str], ...]
 
 NOT_A_NUMBER = "is not a JSON number"
-TOO_DEEP = f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"
+TOO_DEEP = f"is nested deeper than JSON_DEPTH = {limits.JSON_DEPTH}"
 
 
 def problems_of(error: ValidationError) -> Problems:
@@ -33,7 +33,7 @@ def path_to(path: str, key: object) -> str:
 
 def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool = False) -> tuple[str, str] | None:
     """The first part of a value that JSON cannot carry, as (path, message). Encoded, it carries `any_bytes`."""
-    if depth > _limits.JSON_DEPTH or (depth == _limits.JSON_DEPTH and isinstance(value, list | dict) and not value):
+    if depth > limits.JSON_DEPTH or (depth == limits.JSON_DEPTH and isinstance(value, list | dict) and not value):
         return path, TOO_DEEP
     if isinstance(value, float) and not math.isfinite(value):
         return path, f"{value} {NOT_A_NUMBER}"

@@ -11,9 +11,9 @@ from contextvars import ContextVar
 from datetime import timedelta
 from typing import Any, NamedTuple, TypedDict
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
+from osprotocol._foundation.retry_after import delay_us_of
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._retry_after import delay_us_of
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.core.hosting import Hosted
@@ -307,10 +307,10 @@ def _unused(call: object) -> None:
 def step_name(name: str) -> str:
     """A name that a step can have. What is too long or has other characters ends in a digest of the whole."""
     plain = name if name.startswith(STOPPED_TURN) else _NOT_IN_A_NAME.sub("_", name)
-    if plain == name and len(name) <= _limits.NAME_CHARACTERS:
+    if plain == name and len(name) <= limits.NAME_CHARACTERS:
         return name
     digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST]
-    return f"{plain[: _limits.NAME_CHARACTERS - _DIGEST - 1]}-{digest}"
+    return f"{plain[: limits.NAME_CHARACTERS - _DIGEST - 1]}-{digest}"
 
 
 async def as_step(

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, fields, replace
 from functools import partial
 from typing import Any, cast
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
 
 require_extra("claude", "osprotocol.agents.claude")
 

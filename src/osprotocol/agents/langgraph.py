@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from datetime import timedelta
 from typing import Any
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
 
 require_extra("langgraph", "osprotocol.agents.langgraph")
 

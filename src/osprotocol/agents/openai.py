@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeVar, cast
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
 
 require_extra("openai-agents", "osprotocol.agents.openai")
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
 
 require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
@@ -32,7 +32,7 @@ from pydantic_ai.run import AgentRunResult
 from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResults, RunContext, ToolDefinition
 from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
 
-from osprotocol._clock import SystemClock, to_datetime
+from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import (
     StepSettings,

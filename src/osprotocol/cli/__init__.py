@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from osprotocol._exit import process_exit
+from osprotocol._foundation.exit import process_exit
 
 _INTERRUPTED = 130
 

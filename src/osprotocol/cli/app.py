@@ -15,8 +15,8 @@ from typing import Any
 from typer import Typer
 from typer.exceptions import Abort, TyperException
 
-from osprotocol._exit import process_exit
-from osprotocol._urls import may_have_password
+from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project, registry
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json

@@ -14,10 +14,10 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from typing import Any, Self
 
-from osprotocol import _limits
-from osprotocol._clock import monotonic_s
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.readiness import TIMEOUT_S, Readiness
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol.cli.exits import CommandError, ExitCode
 
 _BEAT_S = 1.0
@@ -53,7 +53,7 @@ class HealthServer:
         CommandError: it cannot listen there.
     """
 
-    def __init__(self, host: str, port: int, stalled_s: float = _limits.STALLED_WORKER_MS / 1_000) -> None:
+    def __init__(self, host: str, port: int, stalled_s: float = limits.STALLED_WORKER_MS / 1_000) -> None:
         self._stalled_s = stalled_s
         self._loop = asyncio.get_running_loop()
         self._engine: EmbeddedEngine | None = None

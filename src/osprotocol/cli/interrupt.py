@@ -10,10 +10,10 @@ from contextlib import suppress
 from types import FrameType, TracebackType
 from typing import Any, Self
 
-from osprotocol import _limits
 from osprotocol._engine.signals import set_handler
-from osprotocol._exit import CLEANUP_S, process_exit
-from osprotocol._platform import STOP_SIGNALS
+from osprotocol._foundation import limits
+from osprotocol._foundation.exit import CLEANUP_S, process_exit
+from osprotocol._foundation.platform import STOP_SIGNALS
 from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
@@ -34,7 +34,7 @@ class Interrupts:
         last_words: what a second Ctrl-C says before it stops the process.
     """
 
-    def __init__(self, grace_s: float = _limits.SHUTDOWN_GRACE_MS / 1_000, *, may_ask: bool = False) -> None:
+    def __init__(self, grace_s: float = limits.SHUTDOWN_GRACE_MS / 1_000, *, may_ask: bool = False) -> None:
         self._grace_s = grace_s
         self._may_ask = may_ask
         self.received: signal.Signals | None = None

@@ -13,8 +13,8 @@ from contextlib import ExitStack, suppress
 from types import TracebackType
 from typing import Any, TextIO
 
-from osprotocol._clock import US_PER_S, to_iso
-from osprotocol._exit import process_exit
+from osprotocol._foundation.clock import US_PER_S, to_iso
+from osprotocol._foundation.exit import process_exit
 from osprotocol._runtime.failures import printed
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.redaction import MASK, is_secret_field, redact_text

@@ -10,7 +10,7 @@ from typing import Annotated, Self
 
 import typer
 
-from osprotocol._exit import process_exit
+from osprotocol._foundation.exit import process_exit
 from osprotocol._runtime.own_logging import loggers_reached
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli import output

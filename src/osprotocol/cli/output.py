@@ -9,8 +9,8 @@ from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, TextIO
 
-from osprotocol._clock import SystemClock, from_datetime, to_datetime, to_iso
-from osprotocol._invisible import escape_invisible, replace_invisible
+from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
+from osprotocol._foundation.invisible import escape_invisible, replace_invisible
 from osprotocol._text.format import duration_parts
 from osprotocol.protocol._wire import Wire
 

@@ -11,7 +11,7 @@ from typing import Annotated, Any, TypeVar
 import typer
 from typer.core import TyperCommand, TyperOption
 
-from osprotocol._exit import CLEANUP_S, flush_output, process_exit
+from osprotocol._foundation.exit import CLEANUP_S, flush_output, process_exit
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
 from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url

@@ -12,8 +12,8 @@ from typing import Annotated
 
 import typer
 
-from osprotocol._extras import require_extra
-from osprotocol._platform import STOP_SIGNALS
+from osprotocol._foundation.extras import require_extra
+from osprotocol._foundation.platform import STOP_SIGNALS
 from osprotocol.cli.output import say
 
 _SUPERVISOR = "_OSP_RELOAD_SUPERVISOR"

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._client.engine_access import engine_of
-from osprotocol._platform import check_embedded
-from osprotocol._urls import is_postgres, is_server, path_of
+from osprotocol._foundation.platform import check_embedded
+from osprotocol._foundation.urls import is_postgres, is_server, path_of
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
 from osprotocol.client import Client

@@ -6,8 +6,8 @@ import io
 import sys
 from pathlib import Path
 
-from osprotocol._encodings import BYTE_ORDER_MARK, decode_text, is_wide, read_at_most, read_text_file
-from osprotocol._limits import VALUE_BYTES
+from osprotocol._foundation.encodings import BYTE_ORDER_MARK, decode_text, is_wide, read_at_most, read_text_file
+from osprotocol._foundation.limits import VALUE_BYTES
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError

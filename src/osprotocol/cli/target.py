@@ -14,7 +14,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from osprotocol._urls import may_have_password
+from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.errors import OSProtocolError

@@ -11,10 +11,10 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from difflib import get_close_matches
 from typing import Any, cast
 
-from osprotocol import _limits
-from osprotocol._clock import SystemClock, to_datetime
 from osprotocol._definition.parameters import bare_fields, named, only_name, other_bare_fields
-from osprotocol._durations import read_duration
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import SystemClock, to_datetime
+from osprotocol._foundation.durations import read_duration
 from osprotocol._text.dates import compact_date, iso_duration, read_date, read_moment, read_time
 from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
 from osprotocol._values.parsing import parse
@@ -37,8 +37,8 @@ def duration(text: str, option: str) -> timedelta:
     seconds = read_duration(text, is_bare_allowed=True)
     if seconds is None:
         raise CommandError(f"{option}: {text!r} is not a duration; use 30s, 5m, 1h30m, 7d or 500ms")
-    if seconds * 1_000 > _limits.DURATION_MS:
-        raise CommandError(f"{option}: {text!r} is over the limit DURATION_MS = {_limits.DURATION_MS}")
+    if seconds * 1_000 > limits.DURATION_MS:
+        raise CommandError(f"{option}: {text!r} is over the limit DURATION_MS = {limits.DURATION_MS}")
     return timedelta(seconds=seconds)
 
 

@@ -17,8 +17,8 @@ from django.db import connections
 from django.utils import timezone
 
 import osprotocol
-from osprotocol._clock import to_datetime
 from osprotocol._definition.queues import queue_name
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode

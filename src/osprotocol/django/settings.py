@@ -11,8 +11,8 @@ from typing import Any, Final
 from django.conf import settings
 from django.core import checks
 
+from osprotocol._foundation.urls import is_postgres, is_server, is_url, path_of, text_of
 from osprotocol._runtime.django_connections import step_threads
-from osprotocol._urls import is_postgres, is_server, is_url, path_of, text_of
 from osprotocol.connect import connect
 from osprotocol.errors import OSProtocolError
 

@@ -15,14 +15,14 @@ from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.connection import ConnectionProxy
 
-from osprotocol import _limits
 from osprotocol._blocking import routes
 from osprotocol._blocking import starts as all_starts
 from osprotocol._blocking.handles import BlockingExecution
 from osprotocol._blocking.starts import Handles, Starts
 from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.parameters import digest_of_input
-from osprotocol._ids import derived_id, random_uuid
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import derived_id, random_uuid
 from osprotocol.client import Client
 from osprotocol.django.isolation import keep_tests_away
 from osprotocol.errors import IdempotencyConflictError, RunNotFoundError
@@ -82,7 +82,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
         connection.vendor != "postgresql"
         or _is_in_test(connection)
         or starts.options.has_functions
-        or any(len(run._data) > _limits.PAYLOAD_BYTES for run in starts.runs)
+        or any(len(run._data) > limits.PAYLOAD_BYTES for run in starts.runs)
         or (starts.is_many and limit is not None and limit.when_full != "wait")
     ):
         return False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 
 PUBLIC = "osprotocol.errors"
 """The module that all of them are part of."""
@@ -43,10 +43,10 @@ class OSProtocolError(Exception):
         if self._verbatim:
             return self._verbatim
         line = " ".join(text.splitlines())
-        if len(line) <= _limits.ERROR_CHARACTERS:
+        if len(line) <= limits.ERROR_CHARACTERS:
             return line
         rest = f" ({self.rest.format_map(vars(self))})" if self.rest else ""
-        return f"{line[: _limits.ERROR_CHARACTERS - len(rest) - 1]}…{rest}"
+        return f"{line[: limits.ERROR_CHARACTERS - len(rest) - 1]}…{rest}"
 
     def __str__(self) -> str:
         if self._text:

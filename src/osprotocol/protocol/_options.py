@@ -6,9 +6,10 @@ from datetime import timedelta
 from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Self
 
-from osprotocol import _compat, _limits
-from osprotocol._clock import to_ms
-from osprotocol._durations import read_duration
+from osprotocol import _compat
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import to_ms
+from osprotocol._foundation.durations import read_duration
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._camel import to_camel
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 FUNCTION: Final = {"exclude": True}
 """Metadata of a field that holds a function, or what is of this process as well: it does not go over the wire."""
-DURATION: Final = {"ge": 0, "le": _limits.DURATION_MS}
+DURATION: Final = {"ge": 0, "le": limits.DURATION_MS}
 """Metadata of a field that holds milliseconds."""
 
 
@@ -94,7 +95,7 @@ def given_span(value: Any, option: str, kinds: str = "a timedelta or a number of
         value = seconds
     if isinstance(value, bool) or not isinstance(value, int | float) or value != value:  # no number
         raise InvalidOptionError(option, f"must be {kinds}, not {value!r:.60}")
-    return timedelta(milliseconds=max(-1, min(value * 1_000, 2 * _limits.DURATION_MS)))
+    return timedelta(milliseconds=max(-1, min(value * 1_000, 2 * limits.DURATION_MS)))
 
 
 def span_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> int | None:
@@ -119,6 +120,6 @@ def duration_ms(value: int | timedelta | None, option: str, *, least: int = 0) -
     milliseconds = to_ms(value)
     if milliseconds < least:
         raise InvalidOptionError(option, f"must be at least {least} ms, not {milliseconds}")
-    if milliseconds > _limits.DURATION_MS:
-        raise InvalidOptionError(option, f"{milliseconds} ms is over the limit DURATION_MS = {_limits.DURATION_MS}")
+    if milliseconds > limits.DURATION_MS:
+        raise InvalidOptionError(option, f"{milliseconds} ms is over the limit DURATION_MS = {limits.DURATION_MS}")
     return milliseconds

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, PlainSerializer
 
-from osprotocol._clock import from_datetime, to_iso
+from osprotocol._foundation.clock import from_datetime, to_iso
 from osprotocol.protocol._camel import to_camel
 
 Instant = Annotated[

@@ -7,12 +7,13 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Literal
 
-from osprotocol import _compat, _limits
+from osprotocol import _compat
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, Options, duration_ms
 
 Channel = Literal["mcp", "a2a"]
-_PEOPLE = {"ge": 1, "le": _limits.APPROVERS_PER_REQUEST}
+_PEOPLE = {"ge": 1, "le": limits.APPROVERS_PER_REQUEST}
 
 
 @dataclass(frozen=True, init=False)
@@ -87,8 +88,8 @@ class ApprovalConfig(Options):
     def __post_init__(self) -> None:
         for name in ("approvers", "not_by", "escalate_to"):
             unique = tuple(dict.fromkeys(getattr(self, name)))
-            if len(unique) > _limits.APPROVERS_PER_REQUEST:
-                limit = _limits.APPROVERS_PER_REQUEST
+            if len(unique) > limits.APPROVERS_PER_REQUEST:
+                limit = limits.APPROVERS_PER_REQUEST
                 raise InvalidOptionError(
                     f"ApprovalConfig.{name}", f"{len(unique)} names are over the limit APPROVERS_PER_REQUEST = {limit}"
                 )

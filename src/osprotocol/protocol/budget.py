@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import Options
 
@@ -59,8 +59,8 @@ def parts_of(usd: Any, option: str) -> int:
     is_number = isinstance(usd, int | float | Decimal) and not isinstance(usd, bool) and usd == usd
     if not is_number or usd < 0:
         raise InvalidOptionError(option, f"must be a number of US dollars, at least 0, not {usd!r:.60}")
-    if usd > _limits.SPENT_USD:
-        raise InvalidOptionError(option, f"{usd} is over the limit SPENT_USD = {_limits.SPENT_USD}")
+    if usd > limits.SPENT_USD:
+        raise InvalidOptionError(option, f"{usd} is over the limit SPENT_USD = {limits.SPENT_USD}")
     parts: int = round(usd * PARTS)
     return parts
 
@@ -73,8 +73,8 @@ def count_of(tokens: Any, option: str) -> int:
     """
     if isinstance(tokens, bool) or not isinstance(tokens, int) or tokens < 0:
         raise InvalidOptionError(option, f"must be a whole number of tokens, at least 0, not {tokens!r:.60}")
-    if tokens > _limits.SPENT_TOKENS:
-        raise InvalidOptionError(option, f"{tokens} is over the limit SPENT_TOKENS = {_limits.SPENT_TOKENS}")
+    if tokens > limits.SPENT_TOKENS:
+        raise InvalidOptionError(option, f"{tokens} is over the limit SPENT_TOKENS = {limits.SPENT_TOKENS}")
     return tokens
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact_text
 from osprotocol.protocol._varying import split_varying
@@ -12,7 +12,7 @@ from osprotocol.protocol._wire import Instant, Wire
 
 COLUMNS = 48
 """Of a histogram: half an hour each, in a day."""
-_READ_CHARACTERS = 4 * _limits.ERROR_CHARACTERS
+_READ_CHARACTERS = 4 * limits.ERROR_CHARACTERS
 _ID_CHARACTERS = 12
 _ELSE = "…"
 
@@ -40,14 +40,14 @@ class Reason(NamedTuple):
     @property
     def message(self) -> str:
         """The parts in one text."""
-        return "".join(self.parts)[: _limits.ERROR_CHARACTERS]
+        return "".join(self.parts)[: limits.ERROR_CHARACTERS]
 
 
 def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
     """Why a run failed. Its id is made of the workflow, the type and the message without the odd parts."""
     text = redact_text(message.replace(f" (run {run_id})", ""), fully=True)[:_READ_CHARACTERS]
     parts = split_varying(" ".join(text.split()), type)
-    left = _limits.ERROR_CHARACTERS
+    left = limits.ERROR_CHARACTERS
     for place in range(0, len(parts), 2):
         if len(parts[place]) >= left:
             parts[place] = parts[place][:left]

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.protocol._wire import GivenInstant, Instant, Wire
 from osprotocol.protocol.approval import ApprovalConfig, Channel
 from osprotocol.protocol.events import BulkResult
@@ -43,15 +43,15 @@ class StartManyBody(Wire):
     """
 
     workflow: str
-    inputs: tuple[Any, ...] = Field(max_length=_limits.MANY_STARTS)
-    first: int = Field(default=0, ge=0, le=_limits.MANY_STARTS)
+    inputs: tuple[Any, ...] = Field(max_length=limits.MANY_STARTS)
+    first: int = Field(default=0, ge=0, le=limits.MANY_STARTS)
     options: RunOptions | None = None
 
 
 class ReasonBody(Wire):
     """A reason."""
 
-    reason: str | None = Field(default=None, max_length=_limits.TEXT_CHARACTERS)
+    reason: str | None = Field(default=None, max_length=limits.TEXT_CHARACTERS)
 
 
 class CancelBody(ReasonBody):
@@ -188,7 +188,7 @@ class GateBody(Wire):
     payload: Any = None
     config: ApprovalConfig | None = None
     schema_: dict[str, Any] | None = Field(default=None, alias="schema")
-    timeout_ms: int | None = Field(default=None, ge=1, le=_limits.DURATION_MS)
+    timeout_ms: int | None = Field(default=None, ge=1, le=limits.DURATION_MS)
     on_reject: Literal["cancel", "continue"] = "cancel"
 
 
@@ -225,11 +225,11 @@ class BulkBody(ReasonBody):
     """
 
     action: Literal["cancel", "pause", "resume", "retry", "retry-now"]
-    run_ids: tuple[str, ...] | None = Field(default=None, max_length=_limits.PAGE_SIZE)
+    run_ids: tuple[str, ...] | None = Field(default=None, max_length=limits.PAGE_SIZE)
     filter: FilterBody | None = None
     graceful: bool | None = None
     again: bool = False
-    limit: int | None = Field(default=None, ge=1, le=_limits.PAGE_SIZE)
+    limit: int | None = Field(default=None, ge=1, le=limits.PAGE_SIZE)
     cursor: str | None = None
 
 
@@ -244,7 +244,7 @@ class BulkVoteBody(ReasonBody):
     """Approve or reject many requests, at most PAGE_SIZE."""
 
     action: Literal["approve", "reject"]
-    requests: tuple[BulkVote, ...] = Field(max_length=_limits.PAGE_SIZE)
+    requests: tuple[BulkVote, ...] = Field(max_length=limits.PAGE_SIZE)
 
 
 class BulkVoteResult(Wire):
@@ -446,7 +446,7 @@ class MessageBody(Wire):
     name: str
     value: Any = None
     key: str = ""
-    id: str | None = Field(default=None, min_length=1, max_length=_limits.IDEMPOTENCY_KEY_CHARACTERS)
+    id: str | None = Field(default=None, min_length=1, max_length=limits.IDEMPOTENCY_KEY_CHARACTERS)
 
 
 class ScheduleBody(StartBody):

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, Literal
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms, given_span
 
@@ -38,8 +38,8 @@ class Limit(Options):
     runs: int | None = field(default=None, metadata={"ge": 1, "le": 1_000_000})
     starts: int | None = field(default=None, metadata={"ge": 1, "le": 10_000})
     per_ms: int = field(default=0, metadata=DURATION)
-    name: str | None = field(default=None, metadata={"min_length": 1, "max_length": _limits.NAME_CHARACTERS})
-    key: str | None = field(default=None, metadata={"max_length": _limits.IDEMPOTENCY_KEY_CHARACTERS})
+    name: str | None = field(default=None, metadata={"min_length": 1, "max_length": limits.NAME_CHARACTERS})
+    key: str | None = field(default=None, metadata={"max_length": limits.IDEMPOTENCY_KEY_CHARACTERS})
     when_full: WhenFull = "wait"
     key_of: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.protocol._wire import Instant, Wire
 
 
@@ -21,7 +21,7 @@ class Address(Wire):
 
     channel: str
     to: str = ""
-    after_ms: int = Field(default=0, ge=0, le=_limits.DURATION_MS)
+    after_ms: int = Field(default=0, ge=0, le=limits.DURATION_MS)
     outcomes: bool = False
     problems: bool = False
 

@@ -11,9 +11,10 @@ from enum import StrEnum
 from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
 
-from osprotocol import _compat, _limits
-from osprotocol._ids import check_queue
-from osprotocol._invisible import strip_invisible
+from osprotocol import _compat
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import check_queue
+from osprotocol._foundation.invisible import strip_invisible
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
 from osprotocol.protocol.budget import Budget
@@ -135,11 +136,11 @@ class RunOptions(Options, Generic[_R_contra]):
     labels: Mapping[str, str] = field(default_factory=dict)
     idempotency_key: str | None = field(
         default=None,
-        metadata={"min_length": 1, "max_length": _limits.IDEMPOTENCY_KEY_CHARACTERS, "pattern": r"^[^\x00]*$"},
+        metadata={"min_length": 1, "max_length": limits.IDEMPOTENCY_KEY_CHARACTERS, "pattern": r"^[^\x00]*$"},
     )
     start_at: datetime | timedelta | None = None
     limit: Limit | None = None
-    head_start_ms: int = field(default=0, metadata=DURATION | {"ge": -_limits.DURATION_MS})
+    head_start_ms: int = field(default=0, metadata=DURATION | {"ge": -limits.DURATION_MS})
     budget: Budget | None = None
     connection: Connection | None = field(default=None, metadata=FUNCTION)
     by: str | tuple[str, ...] | None = None
@@ -180,7 +181,7 @@ class RunOptions(Options, Generic[_R_contra]):
             idempotency_key=str(idempotency_key) if _is_uuid(idempotency_key) else idempotency_key,
             start_at=start_at,
             limit=limit,
-            head_start_ms=duration_ms(head_start_ms, "RunOptions.head_start_ms", least=-_limits.DURATION_MS),
+            head_start_ms=duration_ms(head_start_ms, "RunOptions.head_start_ms", least=-limits.DURATION_MS),
             budget=budget,
             connection=connection,
             by=tuple(by) if isinstance(by, list) else by,
@@ -194,15 +195,15 @@ class RunOptions(Options, Generic[_R_contra]):
         if problem is not None:
             raise InvalidOptionError("RunOptions.labels", problem)
         names = self.inherited_labels
-        if names and (set(names) - self.labels.keys() or len("".join(names)) > _limits.INHERITED_CHARACTERS):
-            problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {_limits.INHERITED_CHARACTERS}"
+        if names and (set(names) - self.labels.keys() or len("".join(names)) > limits.INHERITED_CHARACTERS):
+            problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {limits.INHERITED_CHARACTERS}"
             raise InvalidOptionError("RunOptions.inherited_labels", problem)
         for option, moment in (("start_at", self.start_at), ("expires", self.expires)):
             if isinstance(moment, datetime) and moment.tzinfo is None:
                 raise InvalidOptionError(option, "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
         if isinstance(self.expires, timedelta):
             duration_ms(self.expires, "expires", least=1)
-        elif self.expires is not None and 0 < self.expires.timestamp() * 1_000 <= _limits.DURATION_MS:
+        elif self.expires is not None and 0 < self.expires.timestamp() * 1_000 <= limits.DURATION_MS:
             # In JSON, "90" is read as 90 seconds after 1970.
             raise InvalidOptionError("expires", f"is in {self.expires.year}; in JSON, write a duration as 'PT90S'")
         if self.queue is not None:
@@ -252,21 +253,21 @@ def refuse_connection(options: RunOptions | None) -> None:
 
 
 def _problem_of_starters(names: tuple[str, ...]) -> str | None:
-    if not 0 < len(names) <= _limits.APPROVERS_PER_REQUEST:
-        return f"must be 1 to APPROVERS_PER_REQUEST = {_limits.APPROVERS_PER_REQUEST} names, not {len(names)}"
+    if not 0 < len(names) <= limits.APPROVERS_PER_REQUEST:
+        return f"must be 1 to APPROVERS_PER_REQUEST = {limits.APPROVERS_PER_REQUEST} names, not {len(names)}"
     for name in names:
-        if not strip_invisible(name).strip() or len(name) > _limits.NAME_CHARACTERS or _NOT_IN_NAMES.search(name):
+        if not strip_invisible(name).strip() or len(name) > limits.NAME_CHARACTERS or _NOT_IN_NAMES.search(name):
             return f"name {name[:40]!r} is empty, too long or not printable"
     return None
 
 
 def _problem_of_labels(labels: Mapping[str, str]) -> str | None:
-    if len(labels) > _limits.LABELS_PER_RUN:
-        return f"{len(labels)} labels are over the limit LABELS_PER_RUN = {_limits.LABELS_PER_RUN}"
+    if len(labels) > limits.LABELS_PER_RUN:
+        return f"{len(labels)} labels are over the limit LABELS_PER_RUN = {limits.LABELS_PER_RUN}"
     for name, value in labels.items():
-        if not name or len(name) > _limits.NAME_CHARACTERS or "=" in name or _UNSTORABLE.search(name):
+        if not name or len(name) > limits.NAME_CHARACTERS or "=" in name or _UNSTORABLE.search(name):
             return f"label name {name[:40]!r} is empty, too long, or contains '=', NUL or a lone surrogate"
-        if len(value) > _limits.LABEL_VALUE_CHARACTERS or _UNSTORABLE.search(value):
+        if len(value) > limits.LABEL_VALUE_CHARACTERS or _UNSTORABLE.search(value):
             return f"the value of label {name!r} is over LABEL_VALUE_CHARACTERS, or contains NUL or a lone surrogate"
     return None
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.protocol._wire import GivenInstant, Instant, Wire
 
 
@@ -75,7 +75,7 @@ class WebhookBody(Wire):
 
     name: str
     url: str
-    events: tuple[str, ...] = Field(default=(), max_length=_limits.PAGE_SIZE)
+    events: tuple[str, ...] = Field(default=(), max_length=limits.PAGE_SIZE)
 
 
 class ResumeWebhookBody(Wire):

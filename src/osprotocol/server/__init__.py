@@ -1,5 +1,5 @@
 """The server: the HTTP API, live events and the console over one client. Needs the extra ``server``."""
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
 
 require_extra("server", "osprotocol.server")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot, identity
 from osprotocol._text import format
 from osprotocol._text.numbers import Mark
@@ -94,7 +94,7 @@ async def answerable(here: ScopedState, open_requests: list[Request]) -> list[Re
     if not open_requests:
         return []
     request_filter = RequestFilter(person=here.who.name, run_id=open_requests[0].run_id)
-    mine = list((await here.engine.requests(request_filter, _limits.PAGE_SIZE, None)).items)
+    mine = list((await here.engine.requests(request_filter, limits.PAGE_SIZE, None)).items)
     me, may = identity(here.who.name), here.who.may
     return mine or [
         one for one in open_requests if me in map(identity, one.started_by) and may(permission_to_answer(one.kind))
@@ -142,11 +142,11 @@ async def oldest(
     for kind in INBOX_KINDS:
         cursor: str | None = None
         enough = len(found) + limit
-        for _ in range(0, _MAX_SEARCHED if only.text else limit, _limits.PAGE_SIZE):
+        for _ in range(0, _MAX_SEARCHED if only.text else limit, limits.PAGE_SIZE):
             request_filter = RequestFilter(
                 True, person, kind, workflows=frozenset([only.workflow]) if only.workflow else None
             )
-            page = await here.engine.requests(request_filter, min(limit, _limits.PAGE_SIZE), cursor)
+            page = await here.engine.requests(request_filter, min(limit, limits.PAGE_SIZE), cursor)
             found += filter(only.matches, page.items)
             cursor = page.next_cursor
             if cursor is None or len(found) >= enough:

@@ -13,7 +13,7 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 from starlette.responses import RedirectResponse, Response
 
-from osprotocol._error_log import is_outage
+from osprotocol._tracing.error_log import is_outage
 from osprotocol._values.problems import path_of
 from osprotocol.errors import EngineError, InvalidValueError, NotSignedInError, OSProtocolError, UsageError
 from osprotocol.protocol.http import Problem

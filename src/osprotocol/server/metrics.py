@@ -13,9 +13,9 @@ from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from osprotocol._clock import monotonic_s, to_datetime
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S, OUTCOMES
 from osprotocol._engine.views.statistics import Decisions
+from osprotocol._foundation.clock import monotonic_s, to_datetime
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._tasks import start_task
+from osprotocol._foundation.tasks import start_task
 from osprotocol.errors import OSProtocolError, StoreError
 from osprotocol.server.console.rendering import plain_error_page
 from osprotocol.server.metrics import CONTENT_TYPE, DATABASE_UP

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, cast
 
 import uvicorn
 
+from osprotocol._foundation.tasks import start_task
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol._store.callback_urls import ADDRESS, SECRET
-from osprotocol._tasks import start_task
 from osprotocol.client import Client
 from osprotocol.errors import EngineError
 from osprotocol.server.app import create_app

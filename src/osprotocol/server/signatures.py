@@ -8,7 +8,7 @@ import hashlib
 import hmac
 from collections.abc import Callable, Mapping
 
-from osprotocol._encodings import as_utf8
+from osprotocol._foundation.encodings import as_utf8
 from osprotocol._services.webhooks.endpoints import SECRET_PREFIX
 from osprotocol._values.json import decode_or, digest
 from osprotocol.errors import InvalidOptionError, InvalidSignatureError

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from osprotocol._clock import from_datetime
+from osprotocol._foundation.clock import from_datetime
 from osprotocol._http.address import is_loopback
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.channels import Channels

@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, Self
 
-from osprotocol import _compat, _limits
-from osprotocol._ids import Ids
-from osprotocol._tasks import start_task
+from osprotocol import _compat
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.tasks import start_task
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.engine import Engine
@@ -221,7 +222,7 @@ def connect(
         clock, ids, path = beside.clock, beside.ids, beside.path
     else:
         clock, ids = clock or VirtualClock(autojump=autojump), Ids(seed)
-    linger_ms = _compat.default_for_none(linger_ms, _limits.LINGER_MS, "testing.connect", "linger_ms")
+    linger_ms = _compat.default_for_none(linger_ms, limits.LINGER_MS, "testing.connect", "linger_ms")
     settings = {
         "worker": worker,
         "queues": queues,

@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Protocol
 
 from osprotocol import _compat
-from osprotocol._clock import US_PER_MS, from_datetime, to_datetime
-from osprotocol._tasks import start_task
+from osprotocol._foundation.clock import US_PER_MS, from_datetime, to_datetime
+from osprotocol._foundation.tasks import start_task
 from osprotocol.protocol._options import span_ms
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

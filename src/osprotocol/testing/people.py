@@ -9,8 +9,8 @@ from datetime import timedelta
 from typing import Any, Literal, Self
 
 from osprotocol._client.engine_access import engine_of
-from osprotocol._clock import US_PER_MS
-from osprotocol._tasks import start_task
+from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._foundation.tasks import start_task
 from osprotocol.client import Client
 from osprotocol.engine import is_for
 from osprotocol.errors import OSProtocolError, RequestNotFoundError, RunNotFoundError

@@ -10,7 +10,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, Literal
 
-from osprotocol._packages import PYTHON, installed_root
+from osprotocol._foundation.packages import PYTHON, installed_root
 
 OURS = f"{Path(__file__).parent.parent}{os.sep}"
 _SCRIPTS = f"{sysconfig.get_path('scripts')}{os.sep}"

@@ -12,7 +12,7 @@ from typing import Any
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import message_of
-from osprotocol._clock import US_PER_MS
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.calls import SUFFIX
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode

@@ -17,7 +17,7 @@ from functools import cache
 from types import FrameType, ModuleType
 from typing import Any
 
-from osprotocol._packages import PYTHON
+from osprotocol._foundation.packages import PYTHON
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol.testing.places import OURS, is_written_by_user, owner_of
 from osprotocol.workflow import OwnCode, running

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from osprotocol._client.current import Target
-from osprotocol._clock import US_PER_S
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
 from osprotocol._runtime.replay import COMPLETIONS

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any
 
-from osprotocol._tasks import start_task
+from osprotocol._foundation.tasks import start_task
 
 
 class Turns:

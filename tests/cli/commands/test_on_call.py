@@ -2,7 +2,7 @@
 
 import pytest
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from tests.cli.conftest import Osp
 
 pytestmark = pytest.mark.slow
@@ -49,14 +49,14 @@ def test_no_command_drops_a_repeated_value(osp: Osp, run_id: str) -> None:
 
 
 def test_lines_are_counted_before_one_is_parsed(osp: Osp, folder) -> None:
-    (folder / "many").write_text("not json\n\n" * (_limits.MANY_STARTS + 1))
+    (folder / "many").write_text("not json\n\n" * (limits.MANY_STARTS + 1))
     assert "10,001, over the limit MANY_STARTS" in osp("run", "oncall.py:ship", "--each", "many").err
 
 
 def test_an_oversized_file_is_not_parsed(osp: Osp, folder) -> None:
     with (folder / "big.json").open("wb") as file:
         file.write(b"not json " * 1_000)
-        file.truncate(100 * _limits.VALUE_BYTES)
+        file.truncate(100 * limits.VALUE_BYTES)
     assert "over the limit of 64 MiB" in osp("run", "oncall.py:ship", "@big.json").err
 
 

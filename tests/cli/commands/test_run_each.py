@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from tests.cli.conftest import Osp
 
 
@@ -24,8 +24,8 @@ def test_each_line_of_a_file_starts_a_run(osp: Osp, folder: Path) -> None:
         ('"a"\n{"wrd": "b"}\n', (), "line 2 of rows.jsonl"),
         ('"a"\nb\n', (), "line 2 of rows.jsonl"),
         ('"a"\n', ("x",), "remove 'x'"),
-        ("1\n" * _limits.MANY_STARTS, (), "line 1 of rows.jsonl"),
-        ('"a"\n' * (_limits.MANY_STARTS + 1), (), "MANY_STARTS"),
+        ("1\n" * limits.MANY_STARTS, (), "line 1 of rows.jsonl"),
+        ('"a"\n' * (limits.MANY_STARTS + 1), (), "MANY_STARTS"),
     ],
 )
 def test_where_one_line_is_wrong_nothing_starts(

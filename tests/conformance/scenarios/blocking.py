@@ -14,7 +14,7 @@ from osprotocol import BlockingClient, BlockingExecution
 from osprotocol._blocking.handles import BlockingRequest, BlockingSchedule
 from osprotocol._blocking.routes import ConnectedRoute, Route
 from osprotocol._client.current import _connected_by_client
-from osprotocol._tasks import cancel_all
+from osprotocol._foundation.tasks import cancel_all
 from osprotocol.client import Client
 from osprotocol.protocol.events import Page
 from tests.conformance.scenarios.embedded import EmbeddedHarness

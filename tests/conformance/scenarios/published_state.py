@@ -4,8 +4,8 @@ from datetime import date
 from decimal import Decimal
 from unittest import mock
 
-from osprotocol import _limits
 from osprotocol._engine.runs import chapters
+from osprotocol._foundation import limits
 from osprotocol.errors import RunFailedError
 from tests.conformance.scenarios.harness import CRASH, SEVERAL_CLIENTS, Latch, Shaky
 from tests.conformance.scenarios.scenario import scenario
@@ -97,7 +97,7 @@ async def state_outlasts_chapters_and_a_retry(h):
             await ctx.continue_with(number + 1)
         await ctx.step(shaky.step)
 
-    with mock.patch.object(_limits, "EARLIER_EVENTS_PER_RUN", 10), mock.patch.object(chapters, "_AT_ONCE", 5):
+    with mock.patch.object(limits, "EARLIER_EVENTS_PER_RUN", 10), mock.patch.object(chapters, "_AT_ONCE", 5):
         execution = await h.start(flow, 0)
         await h.error(execution, RunFailedError)
     retry = await execution.retry()
@@ -111,7 +111,7 @@ async def state_has_a_size_limit(h):
 
     @h.workflow
     async def flow(ctx):
-        ctx.publish(small=1, report="x" * _limits.PAYLOAD_BYTES)
+        ctx.publish(small=1, report="x" * limits.PAYLOAD_BYTES)
 
     execution = await h.start(flow)
     assert "state 'report'" in str(await h.error(execution, RunFailedError))

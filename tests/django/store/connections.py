@@ -11,7 +11,7 @@ from django.db import connection, connections, transaction
 from django.db.backends.signals import connection_created
 
 from osprotocol import Context, connect, workflow
-from osprotocol._exit import process_exit
+from osprotocol._foundation.exit import process_exit
 from tests.patience import PATIENCE_S
 
 django.setup()

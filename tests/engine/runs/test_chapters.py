@@ -11,9 +11,10 @@ from typing import NoReturn
 
 import pytest
 
-from osprotocol import Context, RunStatus, _limits, step, testing, workflow
+from osprotocol import Context, RunStatus, step, testing, workflow
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import chapters
+from osprotocol._foundation import limits
 
 Check = Callable[[testing.VirtualClient, pytest.MonkeyPatch], Awaitable[None]]
 
@@ -63,7 +64,7 @@ async def long(ctx: Context, chapter: int) -> int:
 
 async def test_events_are_counted_in_each_chapter(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run may have more than EVENTS_PER_RUN of them in several, and is not warned."""
-    monkeypatch.setattr(_limits, "EVENTS_PER_RUN", 50)
+    monkeypatch.setattr(limits, "EVENTS_PER_RUN", 50)
     async with testing.connect() as client:
         execution = await client.create_run(long, 1).start()
         assert await execution.result == 3
@@ -73,7 +74,7 @@ async def test_events_are_counted_in_each_chapter(monkeypatch: pytest.MonkeyPatc
 
 async def check_the_past(client: testing.VirtualClient, monkeypatch: pytest.MonkeyPatch) -> None:
     """A run of many chapters keeps its first event and the newest; and no message comes twice."""
-    monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 100)
+    monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 100)
     monkeypatch.setattr(chapters, "_AT_ONCE", 20)
     monkeypatch.setattr(chapters, "KEPT_US", -1)
     execution = await client.create_run(chat, 0).start()
@@ -94,7 +95,7 @@ async def check_the_past(client: testing.VirtualClient, monkeypatch: pytest.Monk
 
 async def check_large_values(client: testing.VirtualClient, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each chapter gets a large input; those of chapters that are deleted go too."""
-    monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 40)
+    monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 40)
     monkeypatch.setattr(chapters, "_AT_ONCE", 10)
     execution = await client.create_run(pages, 1, "1" * 70_000).start()
     assert await execution.result == 60
@@ -104,7 +105,7 @@ async def check_large_values(client: testing.VirtualClient, monkeypatch: pytest.
 
 async def check_the_log(client: testing.VirtualClient, monkeypatch: pytest.MonkeyPatch) -> None:
     """The log of a run of many chapters keeps its newest lines."""
-    monkeypatch.setattr(_limits, "LOG_LINES_PER_RUN", 20)
+    monkeypatch.setattr(limits, "LOG_LINES_PER_RUN", 20)
     execution = await client.create_run(chat, 0).start()
     for number in range(60):
         await execution.send("word", f"{number}")
@@ -151,7 +152,7 @@ async def test_two_messages_at_once_reach_two_chapters() -> None:
 @pytest.mark.counts
 async def test_a_loop_without_end_takes_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run that only begins chapters leaves the loop to others, and nothing behind."""
-    monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 100)
+    monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 100)
     monkeypatch.setattr(chapters, "_AT_ONCE", 100)
 
     async def reach(number: int) -> None:

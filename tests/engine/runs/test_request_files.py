@@ -2,7 +2,8 @@
 
 from datetime import timedelta
 
-from osprotocol import Context, File, _limits, connect, workflow
+from osprotocol import Context, File, connect, workflow
+from osprotocol._foundation import limits
 from tests.sqlite.test_large_values import stored, until_it
 
 
@@ -38,7 +39,7 @@ async def test_a_backup_has_the_files(tmp_path):
 
 
 async def test_old_chapters_take_their_files_and_leave_those_of_newer_ones(tmp_path, monkeypatch):
-    monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 20)
+    monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 20)
     monkeypatch.setattr("osprotocol._engine.runs.chapters._AT_ONCE", 10)
     async with connect(tmp_path / "runs.db") as client:
         await (await client.start(chapters)).attend(lambda request: request.approve())

@@ -6,7 +6,7 @@ from zoneinfo import TZPATH, reset_tzpath
 import pytest
 
 from osprotocol import Context, testing, workflow
-from osprotocol._ids import derived_id
+from osprotocol._foundation.ids import derived_id
 from osprotocol._lifecycle.schedules import Schedule, Tick, tick_of
 from osprotocol._lifecycle.ticks import check_rule
 from osprotocol.client import Client

@@ -3,8 +3,8 @@
 import pytest
 
 from osprotocol import Context, connect, workflow
-from osprotocol._clock import to_datetime
 from osprotocol._engine.views import lists
+from osprotocol._foundation.clock import to_datetime
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import known_workflows

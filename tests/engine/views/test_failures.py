@@ -8,8 +8,9 @@ from typing import Any
 import apsw
 import pytest
 
-from osprotocol import Context, _limits, testing, workflow
+from osprotocol import Context, testing, workflow
 from osprotocol._engine.views import failures
+from osprotocol._foundation import limits
 from osprotocol._sqlite.queries import DIALECT
 from osprotocol.engine import Filter
 from osprotocol.protocol.failures import reason_of
@@ -100,7 +101,7 @@ def test_a_reason_tells_no_secret() -> None:
 
 async def test_only_the_last_failures_are_sorted(monkeypatch: pytest.MonkeyPatch) -> None:
     """The period begins after the first one that was left out, and the numbers are exact from there on."""
-    monkeypatch.setattr(_limits, "FAILURES", 3)
+    monkeypatch.setattr(limits, "FAILURES", 3)
     async with testing.connect() as client:
         began = client.clock.moment
         for number in range(5):

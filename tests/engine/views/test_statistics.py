@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, RunStatus, step, workflow
-from osprotocol._clock import from_datetime
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._foundation.clock import from_datetime
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineClosedError, RunNotFoundError, StoreError

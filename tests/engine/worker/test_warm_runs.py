@@ -11,8 +11,9 @@ import apsw
 import pytest
 from pydantic import BaseModel
 
-from osprotocol import Context, Timeout, _limits, step, testing, workflow
+from osprotocol import Context, Timeout, step, testing, workflow
 from osprotocol._engine.worker import catch_up, journal_loader
+from osprotocol._foundation import limits
 from osprotocol._runtime.core.cleanup import has_cleanup
 from osprotocol._store.reader import Reader
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
@@ -191,7 +192,7 @@ async def test_a_replay_asks_once_about_all_its_children(many, monkeypatch):
 
 async def test_children_that_are_approved_one_by_one_count_as_three_events_each(monkeypatch):
     many = 40
-    monkeypatch.setattr(_limits, "EVENTS_PER_RUN", 3 * many + 10)
+    monkeypatch.setattr(limits, "EVENTS_PER_RUN", 3 * many + 10)
     async with testing.connect(autojump=False) as client:
         execution = await batch.start(many)
         await park(client)
@@ -352,7 +353,7 @@ async def test_a_message_that_a_lost_wait_returns_is_received_later():
 
 
 async def test_the_oldest_copy_gives_way_to_the_count(monkeypatch):
-    monkeypatch.setattr(_limits, "WARM_RUNS", 2)
+    monkeypatch.setattr(limits, "WARM_RUNS", 2)
     async with testing.connect(autojump=False) as client:
         chats = [await parked_chat(client) for _ in range(3)]
         assert kept(client) == [one.id for one in chats[1:]]
@@ -363,14 +364,14 @@ async def test_the_oldest_copy_gives_way_to_the_count(monkeypatch):
 async def test_the_oldest_copy_gives_way_to_the_size(monkeypatch):
     async with testing.connect(autojump=False) as client:
         await parked_chat(client)
-        monkeypatch.setattr(_limits, "WARM_BYTES", client._engine.worker.warm.size * 3 // 2)
+        monkeypatch.setattr(limits, "WARM_BYTES", client._engine.worker.warm.size * 3 // 2)
         second = await parked_chat(client)
         await parked_chat(client, 2 * LONG)  # too large by itself
         assert kept(client) == [second.id]
 
 
 async def test_a_copy_expires(monkeypatch):
-    monkeypatch.setattr(_limits, "WARM_MS", 0)
+    monkeypatch.setattr(limits, "WARM_MS", 0)
     async with testing.connect(autojump=False) as client:
         await parked_chat(client)
         assert (kept(client), client._engine.worker.warm.size) == ([], 0)

@@ -93,10 +93,12 @@ BUGS = (
     Bug(
         "a timer believes the loop's clock",
         "a sleep ends early by as much as the wall clock is set back",
-        "_clock.py",
+        "_foundation/clock.py",
         "if self._clock.now() < self._when:",
         "if self._when < 0:",
-        Node("tests/test_system_clock.py::test_a_timer_does_not_fire_before_its_time_when_the_clock_is_set_back"),
+        Node(
+            "tests/foundation/test_system_clock.py::test_a_timer_does_not_fire_before_its_time_when_the_clock_is_set_back"
+        ),
         r"== \(\[\], 2\)",
     ),
     Bug(

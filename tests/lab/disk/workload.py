@@ -21,9 +21,9 @@ from unittest import mock
 import apsw
 
 from osprotocol import Execution, current_step
-from osprotocol._clock import Clock
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind
 from osprotocol._services.services import Services

@@ -14,13 +14,13 @@ from unittest import mock
 import apsw
 from pydantic import TypeAdapter, ValidationError
 
-from osprotocol import _limits
-from osprotocol._clock import from_datetime
 from osprotocol._engine.views.lists import RunPage
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import from_datetime
+from osprotocol._foundation.ids import Ids
 from osprotocol._http import bodies
 from osprotocol._http.address import find_token, read_address
 from osprotocol._http.calls import Calls
-from osprotocol._ids import Ids
 from osprotocol._sqlite.database import migrate
 from osprotocol._sqlite.queries import DIALECT
 from osprotocol._sqlite.reader import SqliteReader
@@ -130,7 +130,7 @@ def read_words(data: bytes) -> bool:
 
 def _duration(word: str) -> None:
     found = duration(word, "--timeout")
-    if not timedelta() <= found <= timedelta(milliseconds=_limits.DURATION_MS):
+    if not timedelta() <= found <= timedelta(milliseconds=limits.DURATION_MS):
         raise Violation(f"{word!r} became {found}")
 
 

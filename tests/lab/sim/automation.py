@@ -9,7 +9,7 @@ from datetime import timedelta
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._store.interface import CommitBatch
 from tests.lab.sim.program import PLACES, STARTS, WINDOW_US, Op, program
 

@@ -17,7 +17,7 @@ from unittest import mock
 
 import apsw
 
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol._sqlite import database
 from osprotocol._sqlite.store import Store
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 import apsw
 
-from osprotocol._clock import Clock, SystemClock
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation.clock import Clock, SystemClock
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.store import Store

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._client.current import leave
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol.client import Client
 from osprotocol.engine import Engine
 from tests.lab.sim.loop import SimLoop

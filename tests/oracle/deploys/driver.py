@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from unittest import mock
 
 from osprotocol import Cancel, Execution, step, task, workflow
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core import hosting
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
 from osprotocol.workflow import known_workflows

@@ -9,10 +9,14 @@ import sys
 from datetime import UTC, datetime
 
 import osprotocol
-from osprotocol._clock import SystemClock
 
 from .bank import PAYMENTS
 from .scenario import EFFECTS, PHASE, SCENARIOS
+
+try:
+    from osprotocol._foundation.clock import SystemClock
+except ImportError:  # up to 0.3.0
+    from osprotocol._clock import SystemClock
 
 _PATIENCE_S = 200
 _IS_FIRST = not hasattr(osprotocol.Context, "continue_with")

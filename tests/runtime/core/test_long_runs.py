@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from osprotocol import Context, RunStatus, _limits, step, testing, workflow
+from osprotocol import Context, RunStatus, step, testing, workflow
+from osprotocol._foundation import limits
 
 
 @step(name="long.count")
@@ -26,7 +27,7 @@ async def test_a_run_is_warned_once_before_it_reaches_its_limit(
     always_park: bool, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """In its log, in its history and on the terminal of the workers, also if it goes on elsewhere in between."""
-    monkeypatch.setattr(_limits, "EVENTS_PER_RUN", 50)
+    monkeypatch.setattr(limits, "EVENTS_PER_RUN", 50)
     async with testing.connect(always_park=always_park) as client:
         execution = await client.create_run(counts, 42).start()
         assert await execution.result == 42
@@ -41,7 +42,7 @@ async def test_a_run_is_warned_once_before_it_reaches_its_limit(
 
 async def test_a_run_at_its_limit_is_stopped_and_a_person_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
     """What it has done is kept."""
-    monkeypatch.setattr(_limits, "EVENTS_PER_RUN", 50)
+    monkeypatch.setattr(limits, "EVENTS_PER_RUN", 50)
     async with testing.connect() as client:
         execution = await client.create_run(counts, 100).start()
         await client.clock.advance(2)

@@ -10,8 +10,9 @@ from typing import Any, cast
 
 import pytest
 
-from osprotocol import Client, Context, Execution, Part, _limits, connect, current_step, step, workflow
+from osprotocol import Client, Context, Execution, Part, connect, current_step, step, workflow
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._foundation import limits
 from tests.patience import PATIENCE_S
 
 _words: dict[str, list[str]] = {}
@@ -78,7 +79,7 @@ async def test_a_slow_reader_misses_the_oldest_parts(
     tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It is told how many; the step did not wait for it, and no more than the limit is stored."""
-    monkeypatch.setattr(_limits, "PARTS_PER_STEP", 3)
+    monkeypatch.setattr(limits, "PARTS_PER_STEP", 3)
     _words[name] = list("abcdefgh")
     async with connect(tmp_path / "runs.db") as client:
         execution = await saying.start(name)
@@ -95,7 +96,7 @@ async def test_rows_of_many_parts_make_room_for_later_ones(
     tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Also when they were stored at different times."""
-    monkeypatch.setattr(_limits, "PART_BYTES_PER_STEP", 40)
+    monkeypatch.setattr(limits, "PART_BYTES_PER_STEP", 40)
     _words[name] = ["0" * 20]
     async with connect(tmp_path / "runs.db") as client:
         execution, engine = await saying.start(name), engine_of(client)

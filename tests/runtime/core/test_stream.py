@@ -9,9 +9,10 @@ from typing import Any
 
 import pytest
 
-from osprotocol import Client, Context, _limits, connect, workflow
+from osprotocol import Client, Context, connect, workflow
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import chapters
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 from tests.conformance.scenarios.stream import read, read_from_each_cursor, say, told
 
@@ -38,7 +39,7 @@ async def test_the_parts_of_many_steps_share_a_row_that_prune_deletes(tmp_path: 
 async def test_a_kept_stream_has_more_parts_than_a_step_buffers(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_limits, "PARTS_PER_STEP", 50)
+    monkeypatch.setattr(limits, "PARTS_PER_STEP", 50)
     async with connect(tmp_path / "runs.db"):
         assert told(await read(await saying.start([list(range(1_200))]))) == [*range(1_200), "end"]
 
@@ -47,7 +48,7 @@ async def test_a_kept_stream_has_more_parts_than_a_step_buffers(
 async def test_a_gap_replaces_the_oldest_parts_beyond_the_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, per_step: int
 ) -> None:
-    monkeypatch.setattr(_limits, "KEPT_STREAM_BYTES", 100_000)
+    monkeypatch.setattr(limits, "KEPT_STREAM_BYTES", 100_000)
     texts = [letter * 40_000 for letter in "abcdef"]
     async with connect(tmp_path / "runs.db") as client:
         execution = await saying.start([texts[at : at + per_step] for at in range(0, 6, per_step)])
@@ -57,7 +58,7 @@ async def test_a_gap_replaces_the_oldest_parts_beyond_the_limit(
 
 
 async def test_parts_outlive_the_events_of_earlier_chapters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 5)
+    monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 5)
     monkeypatch.setattr(chapters, "_AT_ONCE", 2)
 
     @workflow(name="stream.chapters", keep_stream=True)

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from osprotocol import Context, RunStatus, _limits, step, testing, workflow
+from osprotocol import Context, RunStatus, step, testing, workflow
+from osprotocol._foundation import limits
 from osprotocol._runtime.core import threads
 from osprotocol.errors import RunFailedError
 from tests.patience import PATIENCE_S
@@ -159,7 +160,7 @@ async def test_abandoned_threads_of_one_step_are_reported_once(caplog, monkeypat
 
 
 async def test_a_worker_with_too_many_abandoned_threads_takes_runs_again_when_one_ends(caplog, monkeypatch) -> None:
-    monkeypatch.setattr(_limits, "ABANDONED_THREADS", 1)
+    monkeypatch.setattr(limits, "ABANDONED_THREADS", 1)
     async with testing.connect(autojump=False) as client:
         for name in range(2):
             await time_out(client, name)
@@ -173,7 +174,7 @@ async def test_a_worker_with_too_many_abandoned_threads_takes_runs_again_when_on
 
 
 async def test_a_worker_with_too_many_abandoned_threads_hands_over_the_runs_that_it_has(monkeypatch) -> None:
-    monkeypatch.setattr(_limits, "ABANDONED_THREADS", 0)
+    monkeypatch.setattr(limits, "ABANDONED_THREADS", 0)
 
     @workflow(name="threads-going-on")
     async def going_on(ctx: Context) -> str:

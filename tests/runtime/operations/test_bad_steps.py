@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from osprotocol import Client, Context, RunStatus, connect, step, workflow
-from osprotocol import _limits as limits
 from osprotocol._client.current import current_client
+from osprotocol._foundation import limits
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.events import LogLine
 
@@ -112,7 +112,7 @@ class _Warnings(logging.Handler):
 @pytest.fixture
 def warned(monkeypatch: pytest.MonkeyPatch) -> Iterator[_Warnings]:
     """What the library logs as a warning; the loop counts as blocked after a few milliseconds."""
-    monkeypatch.setattr("osprotocol._engine.worker.watchdog._limits.BLOCKED_LOOP_MS", 20)
+    monkeypatch.setattr("osprotocol._engine.worker.watchdog.limits.BLOCKED_LOOP_MS", 20)
     handler = _Warnings()
     logging.getLogger("osprotocol").addHandler(handler)
     _warnings[:] = [handler]

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import Budget, Context, Execution, Timeout, _limits, connect, current_step, step, testing, workflow
+from osprotocol import Budget, Context, Execution, Timeout, connect, current_step, step, testing, workflow
+from osprotocol._foundation import limits
 from osprotocol.errors import RunFailedError, StepTimedOutError
 
 LONG_S = 30.0
@@ -92,7 +93,7 @@ async def test_a_step_that_is_interrupted_by_a_stop_counts(tmp_path: Path) -> No
 
 async def test_a_run_with_too_many_requests_to_ask_for_a_budget_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error names the limit."""
-    monkeypatch.setattr(_limits, "OPEN_REQUESTS_PER_RUN", 1)
+    monkeypatch.setattr(limits, "OPEN_REQUESTS_PER_RUN", 1)
 
     @step
     def buy() -> None:

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from osprotocol._invisible import mark_invisible
+from osprotocol._foundation.invisible import mark_invisible
 from osprotocol.server.console.visible import folded, visible
 
 

@@ -7,7 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from osprotocol import Context, _limits, step, testing, workflow
+from osprotocol import Context, step, testing, workflow
+from osprotocol._foundation import limits
 from osprotocol.cli.commands import doctor
 from tests.patience import PATIENCE_S
 from tests.server.security.world import world
@@ -101,7 +102,7 @@ async def test_an_idle_worker_of_an_earlier_release_is_not_blocked() -> None:
 
 @pytest.mark.parametrize(("limit", "level"), [(1, "note"), (0, "bad")])
 async def test_abandoned_threads_are_reported(limit, level, monkeypatch) -> None:
-    monkeypatch.setattr(_limits, "ABANDONED_THREADS", limit)
+    monkeypatch.setattr(limits, "ABANDONED_THREADS", limit)
     async with server_and_worker() as (made, beat):
         await made.client.clock.advance(3_601)
         await beat()

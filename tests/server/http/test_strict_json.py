@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from tests.server.routes.samples import API, call, started
 from tests.server.security.world import world
 
@@ -44,8 +44,8 @@ REFUSED = {
     "unknown field": (b'{"workflow":"api-echo","nope":1}', 422, "$.nope"),
     "wrong type": (b'{"workflow":7}', 422, "$.workflow"),
     "missing field": (b"{}", 422, "$.workflow"),
-    "too large": (body('"' + "x" * (_limits.VALUE_BYTES + 100_000) + '"'), 413, None),
-    "an input that is too large": (body('"' + "x" * (_limits.VALUE_BYTES + 1) + '"'), 413, None),
+    "too large": (body('"' + "x" * (limits.VALUE_BYTES + 100_000) + '"'), 413, None),
+    "an input that is too large": (body('"' + "x" * (limits.VALUE_BYTES + 1) + '"'), 413, None),
 }
 
 
@@ -103,7 +103,7 @@ async def test_kept(name: str) -> None:
 @pytest.mark.parametrize(
     ("path", "data"),
     [
-        ("/runs/{run}/pause", {"reason": "x" * (_limits.TEXT_CHARACTERS + 1)}),
+        ("/runs/{run}/pause", {"reason": "x" * (limits.TEXT_CHARACTERS + 1)}),
         ("/runs/{run}/cancel", {"graceful": "yes"}),
         ("/runs/{run}/pause", {"by": "somebody else"}),
         ("/runs/bulk", {"action": "pause"}),

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol import Context, connect, testing, workflow
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._services.background import SendResult
 from osprotocol._services.services import Services
 from osprotocol._services.webhooks.dispatcher import WebhookDispatcher, WebhookSupervisor

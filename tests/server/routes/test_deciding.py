@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 from osprotocol import Context, workflow
-from osprotocol._clock import from_datetime, to_iso
+from osprotocol._foundation.clock import from_datetime, to_iso
 from tests.server.security.world import World, world
 
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.server.http import responses
 from osprotocol.server.http.responses import MAX_STORED_BYTES
 from tests.server.routes.samples import API, call, started
@@ -125,7 +125,7 @@ async def test_crash_between_commit_and_answer(verb: str, monkeypatch: pytest.Mo
         assert third.content == again.content
 
 
-@pytest.mark.parametrize("key", ["", "x" * (_limits.IDEMPOTENCY_KEY_CHARACTERS + 1), "tab\there", "\u00e9".encode()])
+@pytest.mark.parametrize("key", ["", "x" * (limits.IDEMPOTENCY_KEY_CHARACTERS + 1), "tab\there", "\u00e9".encode()])
 async def test_wrong_keys(key: str | bytes) -> None:
     """A key is 1 to 256 printable ASCII characters."""
     async with world() as made:

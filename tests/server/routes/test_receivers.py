@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, current_step, step, workflow
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._services.webhooks.receivers import Receiver
 from osprotocol.errors import RunFailedError
 from osprotocol.server.routes.receivers import value_at

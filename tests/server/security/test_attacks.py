@@ -17,7 +17,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.server.http.middleware import BODY_BYTES, SecurityMiddleware
 from osprotocol.server.settings import ServerSettings
 from tests.server.security.world import BASE, RawStream, World, world
@@ -287,7 +287,7 @@ async def test_a_body_that_is_too_large_is_refused() -> None:
             assert answer.status_code in (400, 413)
 
 
-@pytest.mark.parametrize("depth", [_limits.JSON_DEPTH + 5, 5_000, 400_000])
+@pytest.mark.parametrize("depth", [limits.JSON_DEPTH + 5, 5_000, 400_000])
 @pytest.mark.parametrize("opening", ["[", '{"a":'], ids=["lists", "objects"])
 async def test_a_body_that_is_too_deep_is_refused(depth: int, opening: str) -> None:
     """Deep JSON is refused without running out of stack."""

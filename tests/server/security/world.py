@@ -14,7 +14,7 @@ import httpx2
 from fastapi import FastAPI
 
 from osprotocol import Context, TerminalError, testing, workflow
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._services.services import Services
 from osprotocol.protocol.request import Request
 from osprotocol.server.app import create_app

@@ -17,7 +17,7 @@ import httpx2
 from joserfc import jwt
 from joserfc.jwk import ECKey
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol.server.settings import ProviderSettings, ServerSettings
 from tests.server.security.world import BASE, World, world
 

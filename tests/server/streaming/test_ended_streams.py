@@ -13,7 +13,7 @@ import apsw
 import pytest
 
 from osprotocol import Cancel, Context, workflow
-from osprotocol._limits import LINGER_MS
+from osprotocol._foundation.limits import LINGER_MS
 from osprotocol.protocol.events import Event
 from tests.patience import PATIENCE_S
 from tests.server.routes.samples import call, started

@@ -9,7 +9,7 @@ from pathlib import Path
 import apsw
 import pytest
 
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import (
     InvalidNameError,

@@ -15,8 +15,8 @@ from functools import partial
 from heapq import merge
 from typing import Any, NamedTuple
 
-from osprotocol._clock import US_PER_MS
 from osprotocol._engine.runs.paused_runs import PAUSES, paused_runs
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.policy import Quota, parse_policy

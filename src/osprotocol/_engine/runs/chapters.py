@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Decision, Event, RunState
@@ -51,7 +51,7 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> 
     The first event stays: it has the run's input.
     """
     first, last = (
-        max(0, chapter - _limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE for chapter in (previous, state.chapter)
+        max(0, chapter - limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE for chapter in (previous, state.chapter)
     )
     if first == last:
         return

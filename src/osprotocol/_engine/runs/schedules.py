@@ -7,12 +7,11 @@ from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from itertools import islice
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_MS, to_datetime, to_iso, to_ms
 from osprotocol._engine.runs import deleted_ticks
 from osprotocol._engine.runs.admission import rows_in
 from osprotocol._engine.runs.start import StartCommands
-from osprotocol._error_log import ErrorLog, describe
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS, to_datetime, to_iso, to_ms
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
@@ -22,6 +21,7 @@ from osprotocol._lifecycle.ticks import check_rule, ticks_between
 from osprotocol._store.reader import Rows
 from osprotocol._store.restore import Period, hold_tick, restored_period
 from osprotocol._store.transaction import Transaction
+from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting, NewSchedule
 from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
@@ -179,9 +179,9 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
         raise InvalidOptionError("expires", "must be a duration for a schedule, which counts it from each of its times")
     if options.has_functions or (options.limit is not None and options.limit.key_of is not None):
         raise InvalidOptionError("options", "functions are not allowed for a schedule; use @workflow(...) instead")
-    if len(new.data) > _limits.PAYLOAD_BYTES:
+    if len(new.data) > limits.PAYLOAD_BYTES:
         what = f"input of schedule {new.name!r}"
-        raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
+        raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
     rule, zone, since = check_rule(new.rule, new.zone, now)
     since -= since % US_PER_MS  # labels and HTTP have milliseconds
     options_json = encode(options.to_wire())
@@ -245,12 +245,10 @@ def backfill(
     transaction.check_reply(who)
     transaction.lock(f"schedule {name}")
     schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
-    ticks = (
-        list(islice(ticks_between(schedule.timing, start, end), _limits.BACKFILLED_RUNS + 1)) if start <= end else []
-    )
-    if len(ticks) > _limits.BACKFILLED_RUNS:
+    ticks = list(islice(ticks_between(schedule.timing, start, end), limits.BACKFILLED_RUNS + 1)) if start <= end else []
+    if len(ticks) > limits.BACKFILLED_RUNS:
         what = f"runs of schedule {name} in this period"
-        raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", _limits.BACKFILLED_RUNS)
+        raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", limits.BACKFILLED_RUNS)
     transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
     ids, staged, period = [], _staged(transaction).get(name, []), restored_period(transaction)

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from osprotocol._clock import US_PER_MS, Clock, from_datetime
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.retry_fork import retry_child
-from osprotocol._ids import Ids, derived_id
+from osprotocol._foundation.clock import US_PER_MS, Clock, from_datetime
+from osprotocol._foundation.ids import Ids, derived_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.decide import decide

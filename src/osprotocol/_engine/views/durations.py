@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-from osprotocol._clock import US_PER_MS
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS, scalar

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, cast
 
-from osprotocol._clock import to_datetime, to_iso
+from osprotocol._foundation.clock import to_datetime, to_iso
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.snapshot import readable_moment, waiting_on

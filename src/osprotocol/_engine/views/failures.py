@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_MS, to_datetime
 from osprotocol._engine.views.lists import conditions, ended_bounds, one_of
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.snapshot import reason_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import Dialect
@@ -222,13 +222,13 @@ def failures(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now
     # Only fixed text is joined here; the caller's values are bound.
     sql = (
         f"SELECT r.id, r.workflow, r.error, r.ended_at FROM runs r WHERE {condition} "  # noqa: S608
-        f"ORDER BY r.ended_at DESC, r.key DESC LIMIT {_limits.FAILURES + 1}"
+        f"ORDER BY r.ended_at DESC, r.key DESC LIMIT {limits.FAILURES + 1}"
     )
     rows, start = (
         list(map(_FailedRun._make, reader.rows_for_display(sql, (period.start, period.end, *values)))),
         period.start,
     )
-    if len(rows) > _limits.FAILURES:  # omit the oldest run, and with it all runs of its millisecond
+    if len(rows) > limits.FAILURES:  # omit the oldest run, and with it all runs of its millisecond
         start = (rows[-1].ended_at // US_PER_MS + 1) * US_PER_MS
         rows = [row for row in rows if row.ended_at >= start]
     found: dict[str, _FailureGroup] = {}
@@ -243,5 +243,5 @@ def failures(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now
         start=to_datetime(start),
         end=to_datetime(period.end),
         runs=sum(one.runs for one in ordered),
-        items=tuple(one.shown() for one in ordered[: _limits.PAGE_SIZE]),
+        items=tuple(one.shown() for one in ordered[: limits.PAGE_SIZE]),
     )

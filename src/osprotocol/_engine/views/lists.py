@@ -13,11 +13,11 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from osprotocol import _limits
-from osprotocol._clock import from_datetime
 from osprotocol._engine.views.arguments import Arguments
 from osprotocol._engine.views.inbox_index import Inbox, inboxes_for, is_indexed
 from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in, wire_request
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import from_datetime
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol._store.directory import eligibility_of, may_answer
@@ -119,7 +119,7 @@ class RunPage:
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
         left = self._limit + 1 - len(self._found)
         most = left if self._failure is None else _FAILURES_AT_ONCE
-        most = _limits.PAGE_SIZE if self._is_searching else most
+        most = limits.PAGE_SIZE if self._is_searching else most
         order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; the caller's values are bound.
         sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
@@ -226,9 +226,9 @@ def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
     if filter.workflows is not None:
         where.append(one_of("r.workflow", filter.workflows))
         values += filter.workflows
-    if len(filter.labels) > _limits.LABELS_PER_RUN:
+    if len(filter.labels) > limits.LABELS_PER_RUN:
         raise InvalidOptionError(
-            "labels", f"{len(filter.labels)} labels are over the limit LABELS_PER_RUN = {_limits.LABELS_PER_RUN}"
+            "labels", f"{len(filter.labels)} labels are over the limit LABELS_PER_RUN = {limits.LABELS_PER_RUN}"
         )
     for name, value in filter.labels.items():
         where.append(dialect.has_label)
@@ -302,8 +302,8 @@ def _searched(text: str, option: str = "text") -> str:
     Raises:
         InvalidOptionError: it is too long.
     """
-    if len(text) > _limits.SEARCH_CHARACTERS:
-        raise InvalidOptionError(option, f"is over the limit SEARCH_CHARACTERS = {_limits.SEARCH_CHARACTERS}")
+    if len(text) > limits.SEARCH_CHARACTERS:
+        raise InvalidOptionError(option, f"is over the limit SEARCH_CHARACTERS = {limits.SEARCH_CHARACTERS}")
     return text.replace("\x00", "␀")
 
 

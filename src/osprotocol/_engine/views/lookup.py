@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from osprotocol._engine.views.snapshots import wire_request
-from osprotocol._ids import typed_id
+from osprotocol._foundation.ids import typed_id
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.versions import Peer, declared_queues, definitions_in, known_in, queues_in

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import NamedTuple
 
-from osprotocol._clock import US_PER_MS, to_datetime
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.views.durations import Ended, count_of, median_ms, read_ended
 from osprotocol._engine.views.pauses import read_pauses
 from osprotocol._engine.views.workers import unserved_queue
+from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.snapshot import retrying_of
 from osprotocol._lifecycle.state import QUEUE, RequestState

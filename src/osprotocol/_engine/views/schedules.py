@@ -5,11 +5,11 @@ from __future__ import annotations
 from itertools import islice
 from typing import cast
 
-from osprotocol._clock import US_PER_S, to_datetime
-from osprotocol._error_log import describe
+from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._lifecycle.schedules import DECLARED, Schedule
 from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.reader import Reader
+from osprotocol._tracing.error_log import describe
 from osprotocol._values.json import decode
 from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import shown_event, waiting_below
 from osprotocol._engine.views.holds import describe_held_slots, describe_queue_pause
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable
 from typing import Any, NamedTuple
 
-from osprotocol._clock import US_PER_S, to_datetime
+from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol.protocol.run import RunStatus

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.running_steps import RunningStep

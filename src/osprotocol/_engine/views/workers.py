@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._lifecycle.state import QUEUE, RunState
 from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in, silent_since
 from osprotocol._store.interface import Reader
@@ -80,9 +80,9 @@ def _problem(blocked_s: int | None, abandoned: int) -> str | None:
             f"has not responded for {blocked_s} s: its event loop is blocked, or its process is frozen; "
             f"its log names a step that blocks. Restart it, or take its runs away with 'osp evict'"
         )
-    if abandoned > _limits.ABANDONED_THREADS:
+    if abandoned > limits.ABANDONED_THREADS:
         return (
             f"takes no runs: it has {abandoned} abandoned threads, over the limit ABANDONED_THREADS = "
-            f"{_limits.ABANDONED_THREADS}; its log names their steps. Restart it"
+            f"{limits.ABANDONED_THREADS}; its log names their steps. Restart it"
         )
     return None

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_S, Clock, to_iso
 from osprotocol._engine.views.workers import has_worker, unserved_queue
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_S, Clock, to_iso
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.redacted_errors import cause_of
@@ -20,6 +19,7 @@ from osprotocol._store.quorum import Problem, Roster
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change
 from osprotocol._text.alerts import Alerts, Cause
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import known_workflows
@@ -80,7 +80,7 @@ class AlertReporter:
                 if state.retrying is not None:
                     for event in (event for event in events if event.type in ("step.retrying", "run.retrying")):
                         self._report_try(state, event)
-                if state.length > _limits.EVENTS_PER_RUN // 2:
+                if state.length > limits.EVENTS_PER_RUN // 2:
                     for detail in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
                         self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
                 for request in state.requests:

@@ -14,9 +14,10 @@ from typing import Any
 from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
-from osprotocol._clock import monotonic_s
 from osprotocol._engine.worker.log_capture import run_of_callback
 from osprotocol._engine.worker.tasks import BackgroundTasks
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.tasks import start_task
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event, RunState
@@ -28,7 +29,6 @@ from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
-from osprotocol._tasks import start_task
 from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value

@@ -7,13 +7,13 @@ from collections.abc import Callable, Collection
 from math import ceil, inf
 from typing import Any, NamedTuple
 
-from osprotocol import _limits
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.capacity import Capacity, Room
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.warm_runs import WarmRuns
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide, poison_request
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
@@ -410,7 +410,7 @@ class Claimer:
                     transaction.apply(key, c.TimerDue() if hold == "expiry" else c.Note("run.status"))
                     transaction.keep()
                 return
-            if state.deaths >= _limits.DEATHS_BEFORE_POISON and state.cancel == "none":
+            if state.deaths >= limits.DEATHS_BEFORE_POISON and state.cancel == "none":
                 # A release up to 0.2.0 recovered it, and cannot read the count of a run in a later format.
                 transaction.apply(key, poison_request(transaction.next_request_key(), state.deaths))
                 transaction.keep()

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from osprotocol import _limits
 from osprotocol._engine.runs import chapters
 from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy
@@ -190,7 +190,7 @@ class Completer:
         if (before_cancel := self._callbacks.function_of(attempt, "cancel", "before_cancel")) is not None:
             verdict = self._callbacks.call_back(attempt.key, "before_cancel", before_cancel)
             try:
-                veto = await asyncio.wait_for(verdict, _limits.BEFORE_CANCEL_MS / 1_000) is False
+                veto = await asyncio.wait_for(verdict, limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
                 text = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
                 self._host.writer.put_quietly(

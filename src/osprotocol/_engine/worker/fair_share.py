@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 from math import inf
 
-from osprotocol._clock import loop_s
+from osprotocol._foundation.clock import loop_s
 from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in
 from osprotocol.workflow import known_workflows
 

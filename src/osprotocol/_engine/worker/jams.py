@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator
 
-from osprotocol._clock import loop_s
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation.clock import loop_s
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._store.interface import Reader
 from osprotocol.workflow import known_workflows

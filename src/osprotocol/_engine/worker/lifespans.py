@@ -6,8 +6,8 @@ import asyncio
 from contextlib import AsyncExitStack
 
 from osprotocol._definition import lifespans
-from osprotocol._error_log import ErrorLog
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.tasks import cancel_all, start_task
+from osprotocol._tracing.error_log import ErrorLog
 
 
 class Lifespans:

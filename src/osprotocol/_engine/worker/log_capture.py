@@ -13,8 +13,8 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
 
+from osprotocol._foundation.packages import package_of
 from osprotocol._lifecycle.state import RunState
-from osprotocol._packages import package_of
 from osprotocol._runtime import own_logging
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.core.repetition import is_repeating

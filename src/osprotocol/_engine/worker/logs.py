@@ -7,8 +7,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import Clock
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock
 from osprotocol._runtime.core.host import StepRef
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, LogRow, Operation, Transaction
@@ -59,19 +59,19 @@ class RunLogs:
         if run not in self._written:
             self._count(run)
         lines, size = self._written.get(run, (0, 0))
-        if lines > _limits.LOG_LINES_PER_RUN and not always:
+        if lines > limits.LOG_LINES_PER_RUN and not always:
             return
         full = None
         if always:
             pass
-        elif lines == _limits.LOG_LINES_PER_RUN:
+        elif lines == limits.LOG_LINES_PER_RUN:
             full = f"LOG_LINES_PER_RUN = {lines}"
-        elif size >= _limits.LOG_BYTES_PER_RUN:
-            full = f"LOG_BYTES_PER_RUN = {_limits.LOG_BYTES_PER_RUN}"
+        elif size >= limits.LOG_BYTES_PER_RUN:
+            full = f"LOG_BYTES_PER_RUN = {limits.LOG_BYTES_PER_RUN}"
         if full is not None:
-            lines, level, fields = _limits.LOG_LINES_PER_RUN, "warning", {}
+            lines, level, fields = limits.LOG_LINES_PER_RUN, "warning", {}
             message = f"the log of run {run_id} is full ({full}); further lines are dropped"
-        data = message.encode("utf-8", "replace")[: _limits.LOG_LINE_BYTES]
+        data = message.encode("utf-8", "replace")[: limits.LOG_LINE_BYTES]
         text, more = data.decode("utf-8", "ignore").replace("\x00", "␀"), _fields_text(fields)
         if run in self._written and not always:
             self._written[run] = lines + 1, size + len(data) + len(more or "")
@@ -106,7 +106,7 @@ class RunLogs:
     def is_half_full(self, run: int) -> bool:
         """Return whether a run's log, as counted in this process, is over half of its limit."""
         lines, size = self._written.get(run, (0, 0))
-        return lines > _limits.LOG_LINES_PER_RUN // 2 or size > _limits.LOG_BYTES_PER_RUN // 2
+        return lines > limits.LOG_LINES_PER_RUN // 2 or size > limits.LOG_BYTES_PER_RUN // 2
 
     def recount(self, run: int) -> None:
         """Discard the count of a run's lines, because some were deleted."""
@@ -155,4 +155,4 @@ def _fields_text(fields: dict[str, Any]) -> str | None:
         text = encode(plain)
     except ValueError:
         text = encode({name: repr(value) for name, value in fields.items()})
-    return text if len(text) <= _limits.LOG_LINE_BYTES else encode({"dropped": f"{len(text)} bytes of fields"})
+    return text if len(text) <= limits.LOG_LINE_BYTES else encode({"dropped": f"{len(text)} bytes of fields"})

@@ -10,15 +10,14 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.jams import Jams
 from osprotocol._engine.worker.versions import columns_for, own_definitions, publish_secrets, reconsider
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._error_log import is_outage
-from osprotocol._ids import Ids
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.versions import Definition, Peer, known_in
 from osprotocol._store import restore
@@ -27,6 +26,7 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._tracing.error_log import is_outage
 from osprotocol._values.json import encode
 from osprotocol.engine import acting
 from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
@@ -159,7 +159,7 @@ class Membership:
     def _beat(self) -> None:
         """Send a heartbeat from the event loop. When these stop, other processes report the worker as blocked."""
         now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
-        pause_us = _HEARTBEAT_US if self._worker.attempts else _limits.IDLE_HEARTBEAT_MS * US_PER_MS
+        pause_us = _HEARTBEAT_US if self._worker.attempts else limits.IDLE_HEARTBEAT_MS * US_PER_MS
         if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
             self._seen_at, self._abandoned = now, abandoned
             self._write("touch_worker", now, abandoned)

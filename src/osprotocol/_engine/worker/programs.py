@@ -10,8 +10,8 @@ from contextlib import suppress
 from math import inf
 from pathlib import Path
 
-from osprotocol._clock import US_PER_S, stand_still
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation.clock import US_PER_S, stand_still
 
 _MARK = "_OSP_WORKER_PID"
 """An environment variable by which a program is known as ours after its parent has ended."""

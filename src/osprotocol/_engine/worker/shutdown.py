@@ -7,16 +7,16 @@ import contextlib
 import logging
 import sys
 
-from osprotocol._clock import loop_s
 from osprotocol._engine.worker.programs import StepPrograms
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._exit import process_exit
+from osprotocol._foundation.clock import loop_s
+from osprotocol._foundation.exit import process_exit
 from osprotocol.errors import OSProtocolError
 
 _LAST_S = 1.0
 """Callbacks and cancelled steps get this long even after the deadline, all together."""
 _PROCESS_CLEANUP_S = 1.5
-"""Steps in processes get this long before that. Both must fit into `_exit.CLEANUP_S`."""
+"""Steps in processes get this long before that. Both must fit into `exit.CLEANUP_S`."""
 _log = logging.getLogger("osprotocol")
 
 

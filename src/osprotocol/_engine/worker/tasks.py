@@ -7,9 +7,9 @@ from collections.abc import Coroutine
 from contextvars import Context
 from typing import Any
 
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.core.running_steps import executing_attempt
-from osprotocol._tasks import start_task
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.engine import for_nobody
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from osprotocol._clock import US_PER_S, Clock, Timer
 from osprotocol._engine.runs import retention, schedules
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation.clock import US_PER_S, Clock, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextvars import Context
 from typing import Any, NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.cleanup import has_cleanup
@@ -62,13 +62,13 @@ class WarmRuns:
         if not _is_worth_keeping(attempt) or attempt.last is None or attempt.misuse is not None:
             return False
         size = _size_of(attempt) + len(attempt.branches) * _BRANCH_BYTES
-        if size > _limits.WARM_BYTES or any(map(has_cleanup, attempt.moved.values())):
+        if size > limits.WARM_BYTES or any(map(has_cleanup, attempt.moved.values())):
             return False
         # The loop holds even a cancelled timer for a while, with its context variables, which may have an attempt.
-        expiry = attempt.loop.call_later(_limits.WARM_MS / 1_000, self.evict, attempt.key, context=Context())
+        expiry = attempt.loop.call_later(limits.WARM_MS / 1_000, self.evict, attempt.key, context=Context())
         self.copies[attempt.key] = _Copy(attempt, size, expiry)
         self.size += size
-        while len(self.copies) > _limits.WARM_RUNS or self.size > _limits.WARM_BYTES:
+        while len(self.copies) > limits.WARM_RUNS or self.size > limits.WARM_BYTES:
             self.evict(next(iter(self.copies)))
         return True
 

@@ -8,10 +8,10 @@ import threading
 import traceback
 from typing import Any
 
-from osprotocol import _limits
 from osprotocol._client.current import callback_by_thread
-from osprotocol._clock import monotonic_s
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import monotonic_s
 
 _log = logging.getLogger("osprotocol")
 
@@ -28,7 +28,7 @@ class Watchdog:
         self._thread.start()
 
     def _watch(self) -> None:
-        limit_s = _limits.BLOCKED_LOOP_MS / 1_000
+        limit_s = limits.BLOCKED_LOOP_MS / 1_000
         while not self._stop.wait(limit_s):
             with self._worker.errors.guard("cannot tell what blocks the event loop"):
                 self._check(limit_s)

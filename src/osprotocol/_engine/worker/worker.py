@@ -10,8 +10,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import Clock
 from osprotocol._engine.runs.paused_runs import refill_queues
 from osprotocol._engine.runs.start import StartCommands, accept, inheriting, start_child
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
@@ -22,8 +20,9 @@ from osprotocol._engine.worker.journal_loader import pages_of
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._engine.worker.warm_runs import WarmRuns
-from osprotocol._error_log import describe
-from osprotocol._ids import Ids
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy, with_starters
@@ -41,6 +40,7 @@ from osprotocol._store.interface import Store
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._tracing.error_log import describe
 from osprotocol.errors import (
     StoreError,
     UnknownWorkflowError,
@@ -258,7 +258,7 @@ class Worker:
             self._lingering[attempt] = None
             self.claimer.free_slots += 1
             self.claimer.on_stopped(attempt.key)
-        if len(self._lingering) > _limits.LINGERING_RUNS:
+        if len(self._lingering) > limits.LINGERING_RUNS:
             next(iter(self._lingering)).park()
 
     def on_attempt_active(self, attempt: Attempt) -> None:
@@ -350,7 +350,7 @@ class Worker:
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
         """Store the progress of a run."""
         if not attempt.unwinding:
-            text = None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
+            text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
             attempt.out.send(c.SetProgress(attempt.epoch, int(current), int(total), text))
 
     def log(

@@ -16,7 +16,7 @@ from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.signals import BranchStopped, Unwind
 
 if TYPE_CHECKING:
-    from osprotocol._clock import Timer
+    from osprotocol._foundation.clock import Timer
     from osprotocol._lifecycle.state import Event
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch

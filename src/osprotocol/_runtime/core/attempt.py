@@ -14,7 +14,8 @@ from contextvars import Context
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from osprotocol._clock import loop_s
+from osprotocol._foundation.clock import loop_s
+from osprotocol._foundation.tasks import start_task
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on, is_overdue
 from osprotocol._lifecycle.state import Event, RunState
@@ -37,7 +38,6 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay import ANSWERS, CANCEL, CLEANUP, TIMER_SHIFTS, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
-from osprotocol._tasks import start_task
 from osprotocol.errors import CorruptDatabaseError, StoreError, UsageError, WrongTaskError
 
 if TYPE_CHECKING:

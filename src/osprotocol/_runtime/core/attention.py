@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, tried_field
 from osprotocol._lifecycle.holds import attention_for
@@ -90,7 +90,7 @@ def check_length(attempt: Attempt) -> None:
     Raises:
         Unwind: the journal has reached its limit, and an attention request is opened.
     """
-    most = _limits.EVENTS_PER_RUN
+    most = limits.EVENTS_PER_RUN
     if attempt.state.event < most * 4 // 5:
         return
     length = attempt.state.length - attempt.replay.uncounted

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Coroutine, Generator
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._runtime.core.foreign_awaits import foreign_await
 from osprotocol._runtime.signals import Unwind
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 if TYPE_CHECKING:
-    from osprotocol._clock import Clock
-    from osprotocol._ids import Ids
+    from osprotocol._foundation.clock import Clock
+    from osprotocol._foundation.ids import Ids
     from osprotocol._lifecycle import commands as c
     from osprotocol._lifecycle.state import RunState
     from osprotocol._runtime.core.attempt import Attempt

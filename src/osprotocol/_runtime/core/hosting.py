@@ -14,7 +14,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import account_for_unread
@@ -29,7 +30,6 @@ from osprotocol._runtime.core.renumbering import Renumbered, Swaps
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
-from osprotocol._tasks import start_task
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running
 

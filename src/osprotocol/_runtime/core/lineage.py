@@ -17,12 +17,12 @@ from contextvars import ContextVar
 from types import FrameType
 from typing import Any
 
-from osprotocol._packages import INSTRUMENTATION, package_of
+from osprotocol._foundation.packages import INSTRUMENTATION, package_of
+from osprotocol._foundation.tasks import is_eager
 from osprotocol._runtime.core.awaitables import ContextOperation, hosting
 from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.watchers import on_library_task
-from osprotocol._tasks import is_eager
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from osprotocol._clock import US_PER_S, Timer
+from osprotocol._foundation.clock import US_PER_S, Timer
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from osprotocol._clock import loop_s
+from osprotocol._foundation.clock import loop_s
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt

@@ -11,12 +11,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
-from osprotocol import _limits
-from osprotocol._clock import loop_s
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import loop_s
 from osprotocol._store import kept_parts
 from osprotocol._store.kept_parts import Segment
 from osprotocol._store.transaction import FunctionOperation, Operation
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineClosedError
 
@@ -93,7 +93,7 @@ class StepParts:
             self._bytes += len(part)
             self.sent += 1
             while (
-                self._bytes + len(self._waiting) > _limits.KEPT_STREAM_BYTES
+                self._bytes + len(self._waiting) > limits.KEPT_STREAM_BYTES
                 if self.is_kept
                 else _is_too_much(len(self._waiting), self._bytes)
             ):
@@ -122,7 +122,7 @@ class StepParts:
 
 
 def _is_too_much(parts: int, size: int) -> bool:
-    return parts > _limits.PARTS_PER_STEP or size > _limits.PART_BYTES_PER_STEP
+    return parts > limits.PARTS_PER_STEP or size > limits.PART_BYTES_PER_STEP
 
 
 class Deletion(NamedTuple):
@@ -171,7 +171,7 @@ def _in_rows(parts: list[bytes]) -> Iterator[list[bytes]]:
     start = size = 0
     for end, part in enumerate(parts, 1):
         size += len(part) + 1
-        if size >= kept_parts.ROW_BYTES or end - start == _limits.PARTS_PER_STEP or end == len(parts):
+        if size >= kept_parts.ROW_BYTES or end - start == limits.PARTS_PER_STEP or end == len(parts):
             yield parts[start:end]
             start, size = end, 0
 

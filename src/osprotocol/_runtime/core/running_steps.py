@@ -9,10 +9,10 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from osprotocol import _compat, _limits
-from osprotocol._clock import US_PER_S, Clock, to_iso
-from osprotocol._error_log import ErrorLog
-from osprotocol._ids import check_name
+from osprotocol import _compat
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_S, Clock, to_iso
+from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import SPENT, amounts
@@ -20,6 +20,7 @@ from osprotocol._runtime.core.parts import LiveParts, StepParts
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
@@ -184,7 +185,7 @@ class RunningStep(CurrentStep):
         return url.result(_LOOP_TIMEOUT_S)
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        text = None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
+        text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
         self.progress = Progress(int(current), int(total), text)
         if not self._is_reporting:  # a thread in a tight loop must not flood the event loop
             self._is_reporting = True

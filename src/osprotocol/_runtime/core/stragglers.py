@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from osprotocol._clock import US_PER_MS, US_PER_S
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import parse_policy

@@ -14,7 +14,7 @@ from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._runtime.core.slots import Slots
 from osprotocol._runtime.django_connections import step_threads
 
@@ -201,7 +201,7 @@ class StepThreads(Executor):
             )
 
     def _count(self) -> None:
-        is_exhausted = len(self.abandoned) > _limits.ABANDONED_THREADS
+        is_exhausted = len(self.abandoned) > limits.ABANDONED_THREADS
         if is_exhausted == self.is_exhausted:
             return
         self.is_exhausted = is_exhausted
@@ -211,7 +211,7 @@ class StepThreads(Executor):
                 "ABANDONED_THREADS = %d; it continues when they end, or restart it",
                 len(self.abandoned),
                 ", ".join(f"step {step!r}" for step in sorted(set(self.abandoned.values()))),
-                _limits.ABANDONED_THREADS,
+                limits.ABANDONED_THREADS,
             )
         else:
             _log.warning("this worker takes runs again: some of its abandoned threads have ended")

@@ -7,7 +7,7 @@ from functools import partial
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.spending import CHILD_SPENT, REASON, SPENT, UsedUp, is_for_budget, is_limited, used_up
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _STEPS_SHOWN = 10
 _UNITS = {"usd": "US dollars", "tokens": "tokens"}
-_MAX_SPENT = {"usd": _limits.SPENT_USD, "tokens": _limits.SPENT_TOKENS}
+_MAX_SPENT = {"usd": limits.SPENT_USD, "tokens": limits.SPENT_TOKENS}
 
 
 async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExceededError | None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
 from osprotocol._lifecycle.pauses import pause_for_children
@@ -230,8 +230,8 @@ async def run_child(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
     """Run a child run at the next position of a branch, and return its output."""
-    if attempt.state.depth + 1 > _limits.CHILD_DEPTH:
-        raise LimitExceededError("nested child runs", attempt.state.depth + 1, "CHILD_DEPTH", _limits.CHILD_DEPTH)
+    if attempt.state.depth + 1 > limits.CHILD_DEPTH:
+        raise LimitExceededError("nested child runs", attempt.state.depth + 1, "CHILD_DEPTH", limits.CHILD_DEPTH)
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
     refuse_connection(workflow.run_options)
     if workflow.run_options.idempotency_key is not None:

@@ -9,10 +9,11 @@ from itertools import islice
 from typing import Any
 from uuid import UUID
 
-from osprotocol import _compat, _limits
-from osprotocol._clock import US_PER_MS, to_datetime
+from osprotocol import _compat
 from osprotocol._definition.options import approval_config
-from osprotocol._ids import check_name, derived_fraction, derived_uuid
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS, to_datetime
+from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.schedules import tick_of
@@ -188,7 +189,7 @@ class EmbeddedContext(Context):
         if max_concurrency is not None and max_concurrency < 1:
             raise InvalidOptionError("ctx.map max_concurrency", f"must be at least 1, not {max_concurrency}")
 
-        values = list(islice(items, _limits.BRANCHES_PER_GATHER + 1))  # the iterable may be infinite
+        values = list(islice(items, limits.BRANCHES_PER_GATHER + 1))  # the iterable may be infinite
         check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
         order: Sequence[int] = range(len(values))
         if isinstance(items, set | frozenset):

@@ -9,7 +9,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
-from osprotocol._ids import check_name
+from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text
 from osprotocol._lifecycle.formats import SAFE_RECOVERY

@@ -10,7 +10,7 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, hosting
 from osprotocol._runtime.core.branches import BESIDE, Branch, causes_of
@@ -166,6 +166,6 @@ def _note_stopped_by(attempt: Attempt, branch: Branch, error: BaseException) -> 
 
 
 def check_size(size: int) -> None:
-    limit = _limits.BRANCHES_PER_GATHER
+    limit = limits.BRANCHES_PER_GATHER
     if size > limit:
         raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)

@@ -7,7 +7,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
-from osprotocol._ids import check_name
+from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of, shown_digest

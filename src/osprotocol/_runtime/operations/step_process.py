@@ -7,7 +7,7 @@ import signal
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._platform import STOP_SIGNALS
+from osprotocol._foundation.platform import STOP_SIGNALS
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.processes.calls import dump_call

@@ -11,8 +11,9 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, NoReturn
 
-from osprotocol._clock import US_PER_MS, Timer
 from osprotocol._definition.hooks import step_hooks
+from osprotocol._foundation.clock import US_PER_MS, Timer
+from osprotocol._foundation.tasks import within
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
@@ -60,7 +61,6 @@ from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY, POSTPONED
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.step_hooks import with_hooks
-from osprotocol._tasks import within
 from osprotocol._values.annex import LAST
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol._definition import transactions
-from osprotocol._ids import random_uuid
+from osprotocol._foundation.ids import random_uuid
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall

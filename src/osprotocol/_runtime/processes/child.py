@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from osprotocol._client import current
 from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.options import StepOptions
-from osprotocol._exit import flush_output
+from osprotocol._foundation.exit import flush_output
 from osprotocol._runtime import django_connections
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
 from osprotocol._runtime.processes.calls import Call, load_call

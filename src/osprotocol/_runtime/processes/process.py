@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import NamedTuple
 from weakref import WeakSet
 
-from osprotocol._clock import stand_still
-from osprotocol._platform import at_fork
+from osprotocol._foundation.clock import stand_still
+from osprotocol._foundation.platform import at_fork
 from osprotocol._runtime.processes.messages import Event, Reader, frame, write
 
 _BOOT = (

@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from osprotocol import _compat, _limits
-from osprotocol._clock import monotonic_s
-from osprotocol._packages import application_packages
+from osprotocol import _compat
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.packages import application_packages
 from osprotocol._runtime import own_logging
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
@@ -132,7 +133,7 @@ class ProcessStep(CurrentStep):
         return str(self._events.ask("callback_url", self.number, pack_fields({"name": name})))
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        progress = int(current), int(total), None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
+        progress = int(current), int(total), None if message is None else str(message)[: limits.TEXT_CHARACTERS]
         if self._events.is_forked:
             return
         with self._progress_lock:  # a tight loop must not flood the worker

@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from osprotocol._client.current import Target
-from osprotocol._packages import application_packages
+from osprotocol._foundation.packages import application_packages
 from osprotocol._runtime import own_logging
 from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields

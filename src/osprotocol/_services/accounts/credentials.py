@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 
 _WRITE_INTERVAL_US = 60 * US_PER_S
 _MAX_TRACKED = 10_000

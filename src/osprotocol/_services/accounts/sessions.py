@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from typing import NamedTuple
 
-from osprotocol._clock import from_datetime, to_datetime
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import from_datetime, to_datetime
+from osprotocol._foundation.ids import Ids
 from osprotocol._services.accounts.credentials import LastUseThrottle, hash_of
 from osprotocol._services.accounts.users import enabled_user, require_enabled
 from osprotocol._store.database import Database

@@ -9,8 +9,8 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from osprotocol._clock import US_PER_S
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.accounts.stored_addresses import addresses_by_owner, addresses_of, is_person

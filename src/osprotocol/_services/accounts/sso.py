@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from shlex import quote
 from typing import NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.votes import identity
 from osprotocol._services.accounts.address_changes import follow_provider
 from osprotocol._services.accounts.users import check_groups, check_user_name, load_user
@@ -179,7 +179,7 @@ def _groups_of(account: Account) -> tuple[str, ...]:
     return check_groups(
         name
         for name in names
-        if name.isprintable() and 0 < len(name) <= _limits.NAME_CHARACTERS and not name.startswith("@")
+        if name.isprintable() and 0 < len(name) <= limits.NAME_CHARACTERS and not name.startswith("@")
     )
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import from_datetime, to_datetime
-from osprotocol._ids import Ids, check_name
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import from_datetime, to_datetime
+from osprotocol._foundation.ids import Ids, check_name
 from osprotocol._lifecycle.votes import identity
 from osprotocol._services.accounts.credentials import LastUseThrottle, hash_of
 from osprotocol._services.accounts.users import RIGHTS_VERSION, check_roles
@@ -92,8 +92,8 @@ class Tokens:
         until = None if expires_at is None else from_datetime(expires_at)
         for name in scope or ():
             check_name(name, "workflow name")
-        if len(label) > _limits.LABEL_VALUE_CHARACTERS or not label.isprintable():
-            raise InvalidOptionError("label", f"must be at most {_limits.LABEL_VALUE_CHARACTERS} visible characters")
+        if len(label) > limits.LABEL_VALUE_CHARACTERS or not label.isprintable():
+            raise InvalidOptionError("label", f"must be at most {limits.LABEL_VALUE_CHARACTERS} visible characters")
 
         def add(transaction: Transaction) -> TokenInfo:
             key, owner = find(transaction.rows, user)

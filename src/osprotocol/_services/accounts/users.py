@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any
 
-from osprotocol import _limits
-from osprotocol._clock import from_datetime, to_iso
-from osprotocol._ids import Ids, check_name
-from osprotocol._invisible import has_invisible
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import from_datetime, to_iso
+from osprotocol._foundation.ids import Ids, check_name
+from osprotocol._foundation.invisible import has_invisible
 from osprotocol._lifecycle.votes import check_not_group, check_person, identity
 from osprotocol._services.accounts.address_changes import retire_address
 from osprotocol._services.accounts.slack import set_confirmed
@@ -283,14 +283,14 @@ def check_groups(groups: Iterable[str]) -> tuple[str, ...]:
         InvalidNameError: a name is invalid.
     """
     names = {identity(name): name.strip() for name in groups}.values()
-    if len(names) > _limits.GROUPS_PER_PERSON:
-        limit = _limits.GROUPS_PER_PERSON
+    if len(names) > limits.GROUPS_PER_PERSON:
+        limit = limits.GROUPS_PER_PERSON
         raise InvalidOptionError("groups", f"{len(names)} groups are over the limit GROUPS_PER_PERSON = {limit}")
     for name in names:
         shown = name[:_SHOWN_CHARACTERS]
         if name.startswith("@"):
             raise InvalidNameError("group name", shown, "leave out the @")
-        if not name.isprintable() or not 0 < len(name) <= _limits.NAME_CHARACTERS:
+        if not name.isprintable() or not 0 < len(name) <= limits.NAME_CHARACTERS:
             raise InvalidNameError("group name", shown, "it is empty, too long or has invisible characters")
     return tuple(sorted(names))
 

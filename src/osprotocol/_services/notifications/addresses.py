@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_MS, to_datetime
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.eligibility import GROUP, identity, is_group
 from osprotocol._services.accounts import slack
 from osprotocol._services.accounts.stored_addresses import EVERYBODY, is_person
@@ -100,8 +100,8 @@ class Addresses:
 
         Survives a crash: the change with its audit record, or neither.
         """
-        if len(addresses) > _limits.ADDRESSES_PER_PERSON:
-            limit = _limits.ADDRESSES_PER_PERSON
+        if len(addresses) > limits.ADDRESSES_PER_PERSON:
+            limit = limits.ADDRESSES_PER_PERSON
             raise InvalidOptionError(
                 "addresses", f"{len(addresses)} addresses are over the limit ADDRESSES_PER_PERSON = {limit}"
             )
@@ -189,7 +189,7 @@ def _resolve_owner(fetch: Query, owner: str) -> tuple[str, str]:
         return EVERYBODY, EVERYBODY
     if is_group(owner):
         group = identity(owner)
-        if group == GROUP or not group.isprintable() or len(group) > _limits.NAME_CHARACTERS:
+        if group == GROUP or not group.isprintable() or len(group) > limits.NAME_CHARACTERS:
             raise InvalidNameError("group name", owner[:40], "it is empty, too long or has invisible characters")
         return group, group
     _, user = find(fetch, owner)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.webhooks.endpoints import check_url
@@ -66,8 +66,8 @@ class Devices:
             _, found = find(transaction.rows, user)
             owner = identity(found.name)
             others = [one for one in map(Device._make, transaction.rows("devices_of", owner)) if one.id != id]
-            if len(others) >= _limits.DEVICES_PER_PERSON:
-                limit = f"at most DEVICES_PER_PERSON = {_limits.DEVICES_PER_PERSON} are allowed; remove one first"
+            if len(others) >= limits.DEVICES_PER_PERSON:
+                limit = f"at most DEVICES_PER_PERSON = {limits.DEVICES_PER_PERSON} are allowed; remove one first"
                 raise InvalidOptionError("devices", limit)
             transaction.execute("put_device", id, owner, name, endpoint, key, auth, transaction.now)
             transaction.audit("device.add", acting.get(), None, {"device": name}, by=user)

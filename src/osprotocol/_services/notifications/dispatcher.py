@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from functools import cache, partial
 from typing import Final, NamedTuple
 
-from osprotocol._clock import US_PER_S
-from osprotocol._error_log import is_outage
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._services.background import BackgroundService, RetryLaterError, SendResult
 from osprotocol._services.journal_cursor import Batch, JournalCursor
 from osprotocol._services.notifications import outbox, problems, run_results
@@ -18,7 +18,7 @@ from osprotocol._services.notifications.recipients import Destination, OpenReque
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._tracing.error_log import is_outage
 from osprotocol._values.json import encode
 
 Send = Callable[[Digest], Awaitable[str | None]]

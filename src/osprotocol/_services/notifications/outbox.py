@@ -12,8 +12,7 @@ from contextlib import suppress
 from math import inf
 from typing import Any, Final, NamedTuple
 
-from osprotocol._clock import US_PER_MS, US_PER_S
-from osprotocol._error_log import ErrorLog, is_outage
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle.eligibility import VoterSlot
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import TITLE, RequestState
@@ -25,6 +24,7 @@ from osprotocol._services.notifications.recipients import Destination, Recipient
 from osprotocol._store.directory import Query
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
+from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol._values.json import decode_or
 from osprotocol.errors import CorruptDatabaseError
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from osprotocol._clock import US_PER_S
 from osprotocol._engine.views.schedules import info_of
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.snapshot import reason_in
 from osprotocol._lifecycle.state import RunState

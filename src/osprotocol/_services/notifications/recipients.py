@@ -7,8 +7,7 @@ from contextlib import nullcontext, suppress
 from functools import cached_property
 from typing import Final, Literal, NamedTuple
 
-from osprotocol._clock import US_PER_MS, from_datetime
-from osprotocol._error_log import ErrorLog
+from osprotocol._foundation.clock import US_PER_MS, from_datetime
 from osprotocol._lifecycle.eligibility import (
     GROUP,
     Eligibility,
@@ -25,6 +24,7 @@ from osprotocol._services.accounts.stored_addresses import EVERYBODY, StoredAddr
 from osprotocol._services.settings import read_setting
 from osprotocol._store.directory import Query, eligibility_of, user_called, user_of_row
 from osprotocol._store.interface import Reader
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode_or, encode
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import Away, UserInfo

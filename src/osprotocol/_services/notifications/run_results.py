@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import addresses_by_owner
@@ -14,6 +13,7 @@ from osprotocol._services.notifications.recipients import Recipients
 from osprotocol._services.settings import read_setting
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
+from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol._values.json import decode_or
 
 _CURSOR_SETTING: Final = "outcomes"

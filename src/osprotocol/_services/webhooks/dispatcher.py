@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, NamedTuple
 
-from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._services.background import BackgroundService, SendResult
 from osprotocol._services.journal_cursor import Batch, EventHeader, JournalCursor
 from osprotocol._services.webhooks import outbox, payloads
@@ -17,6 +16,7 @@ from osprotocol._store.consumers import Webhook
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
+from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol.errors import EngineClosedError
 
 Send = Callable[[Webhook, list[Delivery]], Awaitable[list[SendResult]]]

@@ -8,9 +8,9 @@ from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from osprotocol import _limits
-from osprotocol._clock import US_PER_S, from_datetime, to_datetime
-from osprotocol._ids import Ids, check_name
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_S, from_datetime, to_datetime
+from osprotocol._foundation.ids import Ids, check_name
 from osprotocol._services.journal_cursor import end_of_journal, oldest_unread_at, peek
 from osprotocol._services.webhooks import outbox
 from osprotocol._services.webhooks.outbox import Delivery
@@ -206,8 +206,8 @@ def check_url(url: str, *, is_private: bool) -> None:
         InvalidOptionError: with what is wrong.
         LimitExceededError: it is too long.
     """
-    if len(url) > _limits.URL_CHARACTERS:
-        raise LimitExceededError("URL of a webhook", len(url), "URL_CHARACTERS", _limits.URL_CHARACTERS)
+    if len(url) > limits.URL_CHARACTERS:
+        raise LimitExceededError("URL of a webhook", len(url), "URL_CHARACTERS", limits.URL_CHARACTERS)
     try:
         parts = urlsplit(url)
         has_host = bool(parts.hostname) and (parts.port is None or parts.port > 0)

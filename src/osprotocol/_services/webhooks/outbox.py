@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from osprotocol._clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._services.background import SendResult, backoff_us
 from osprotocol._services.journal_cursor import Batch, end_of_journal
 from osprotocol._store.consumers import RETENTION_US, Webhook

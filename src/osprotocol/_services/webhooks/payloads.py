@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._clock import to_iso
+from osprotocol._foundation.clock import to_iso
 from osprotocol._services.journal_cursor import EventHeader, read_event
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._store.interface import Reader

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from osprotocol._ids import check_name
+from osprotocol._foundation.ids import check_name
 from osprotocol._store.database import Database
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import acting

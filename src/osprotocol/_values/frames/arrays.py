@@ -7,7 +7,7 @@ from base64 import b64decode, b64encode
 from io import BytesIO
 from typing import Any, Final
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import LimitExceededError
 
 _ARROW: Final = "data:application/vnd.apache.arrow.stream;class="
@@ -54,8 +54,8 @@ def _write(name: str, value: Any) -> bytes:
     if name == "numpy.ndarray":
         if value.dtype.hasobject:
             raise ValueError(f"an array of dtype {value.dtype} cannot be stored; convert it with astype() or tolist()")
-        if value.nbytes > _limits.VALUE_BYTES:
-            raise LimitExceededError("an array", value.nbytes, "VALUE_BYTES", _limits.VALUE_BYTES)
+        if value.nbytes > limits.VALUE_BYTES:
+            raise LimitExceededError("an array", value.nbytes, "VALUE_BYTES", limits.VALUE_BYTES)
         sys.modules["numpy"].save(file := BytesIO(), value, allow_pickle=False)
         return file.getvalue()
     if name.startswith("polars."):

@@ -13,7 +13,7 @@ from typing import Any, Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.kinds import SCALARS
 
@@ -41,7 +41,7 @@ def _data(cell: Any, depth: int) -> Any:
     cls = type(cell)
     if cls in SCALARS:
         return cell
-    if depth > _limits.JSON_DEPTH:
+    if depth > limits.JSON_DEPTH:
         raise ValueError("it is nested too deeply")
     if cls in _AS_TEXT:
         return [cls.__name__, _AS_TEXT[cls][0](cell)]
@@ -73,7 +73,7 @@ def _library_data(cell: Any) -> Any:
         np.save(file := BytesIO(), cell, allow_pickle=False)
         return ["ndarray", b64encode(file.getvalue()).decode()]
     if cls is np.ndarray and cell.ndim == 1:  # as Arrow reads a list of texts
-        return ["objects", *(_data(part, _limits.JSON_DEPTH - 2) for part in cell)]
+        return ["objects", *(_data(part, limits.JSON_DEPTH - 2) for part in cell)]
     raise ValueError(f"it holds a {cls.__name__}")
 
 

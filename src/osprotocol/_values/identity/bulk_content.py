@@ -14,7 +14,7 @@ from uuid import UUID
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.identity.content import NEWER_FIELDS, Content, Path
 from osprotocol._values.inspection import columns
 from osprotocol._values.inspection.columns import (
@@ -84,7 +84,7 @@ class _Columns:
         Raises:
             IrregularError: one has something that is not data, contains itself, or is very deep.
         """
-        if len(above[0]) + len(above) > _limits.JSON_DEPTH:
+        if len(above[0]) + len(above) > limits.JSON_DEPTH:
             raise IrregularError
         return columns.by_class(partial(self._of_class, above, in_record), values, paths)
 

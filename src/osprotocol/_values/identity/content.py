@@ -12,7 +12,7 @@ from typing import Any, TypeAlias
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.identity import array_content
 from osprotocol._values.identity.array_cells import cells_in, without_unit, zone_of
 from osprotocol._values.inspection.columns import MANY, address
@@ -95,7 +95,7 @@ class Content:
             self.live.append((path, value))
             return f"<{cls.__module__}.{cls.__qualname__}>" if self._for_people else _LIVE
         key = address(value)
-        if key in self._open or len(self._open) > 2 * _limits.JSON_DEPTH:
+        if key in self._open or len(self._open) > 2 * limits.JSON_DEPTH:
             self.is_cut |= key not in self._open  # a cycle has nothing that was not read
             return "…"
         if cls is not list and cls is not dict:

@@ -9,14 +9,14 @@ from typing import Any, Final
 
 from pydantic import BaseModel
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.inspection.columns import DICT_OF, MANY, IrregularError, address, exhaust, fields_in
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of_class
 
 PLAIN: Final = SCALARS | {list, dict}
 """The classes of JSON's own values."""
 _HOLDERS: Final = ("sequence", "set", "mapping", "record")
-_LEVELS: Final = 4 * _limits.JSON_DEPTH
+_LEVELS: Final = 4 * limits.JSON_DEPTH
 _NOT_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
 _AS_LISTS: Final = bytes.maketrans(b"{}", b"[]")
 
@@ -74,10 +74,10 @@ def classes_in(value: Any) -> set[type]:
 
 def is_too_deep(data: bytes) -> bool:
     """Whether JSON text is nested deeper than JSON_DEPTH."""
-    if data.count(b"[") + data.count(b"{") <= _limits.JSON_DEPTH:
+    if data.count(b"[") + data.count(b"{") <= limits.JSON_DEPTH:
         return False
     structure = data.replace(b"\\\\", b"").replace(b'\\"', b"").translate(None, _NOT_STRUCTURE).replace(b'""', b"")
     brackets = b"".join(structure.split(b'"')[::2]).translate(_AS_LISTS)
-    for _ in range(_limits.JSON_DEPTH):
+    for _ in range(limits.JSON_DEPTH):
         brackets = brackets.replace(b"[]", b"")  # the innermost level
     return bool(brackets)

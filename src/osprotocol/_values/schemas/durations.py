@@ -8,7 +8,7 @@ from typing import Any
 
 from pydantic_core import SchemaValidator, ValidationError, core_schema, to_jsonable_python
 
-from osprotocol._durations import read_duration
+from osprotocol._foundation.durations import read_duration
 from osprotocol._values.schemas.reader import Schema, schemas_at, types_of
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 from urllib.parse import unquote
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 
 OTHER_NAMES = "x-otherNames"
 """A key in an object's JSON Schema: maps alternative keys to the name of the property that they are read as."""
@@ -50,7 +50,7 @@ def unwrap(schema: Any, root: Any, references: tuple[str, ...] = ()) -> Unwrappe
     The `references` of the enclosing schemas are not followed again, so that a recursive type ends.
     """
     found, is_nullable = schema if isinstance(schema, Mapping) else {}, False
-    for _ in range(_limits.JSON_DEPTH):
+    for _ in range(limits.JSON_DEPTH):
         lists = (word for word in ("type", *_COMBINING) if isinstance(found.get(word), list))
         keyword = "$ref" if "$ref" in found else next(lists, None)
         if keyword is None:

@@ -14,7 +14,7 @@ from uuid import UUID
 from pydantic import BaseModel
 from pydantic_core import TzInfo
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.annex import Notes
 from osprotocol._values.inspection import columns
 from osprotocol._values.inspection.columns import FIELDS_SET_OF, IrregularError, Table, flat
@@ -42,7 +42,7 @@ class SameColumns:
             IrregularError: one does not come back like that.
         """
         types = list(map(type, values))
-        if types != list(map(type, backs)) or depth > _limits.JSON_DEPTH:
+        if types != list(map(type, backs)) or depth > limits.JSON_DEPTH:
             raise IrregularError
         if FLAT.issuperset(types):
             return _equal(values, backs)

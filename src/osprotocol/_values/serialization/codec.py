@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, Ty
 from pydantic import ValidationError
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.annex import LAST, Notes, annex_for, notes_in
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.columns import without_collections
@@ -227,8 +227,8 @@ class Codec(Generic[T]):
         # Annotate, and report what no note brings back.
         data, back, notes, losses, changes = checked
         data += annex_for(notes).encode() if notes else b""
-        if len(data) > _limits.VALUE_BYTES:
-            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        if len(data) > limits.VALUE_BYTES:
+            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         if (losses or changes) and report is not None:
             report(self.what, losses + changes)
         return data, back
@@ -277,8 +277,8 @@ class Codec(Generic[T]):
                 )
         except WRITE_ERRORS as error:
             raise unwritable(self.what, value, error) from None
-        if len(data) > _limits.VALUE_BYTES:
-            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        if len(data) > limits.VALUE_BYTES:
+            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
 
     def _with_advice(self, error: InvalidValueError) -> InvalidValueError:
@@ -293,7 +293,7 @@ class Codec(Generic[T]):
         is_plain, compiled = classes <= PLAIN, None if self.annotation is Any else self._compiled
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
             return without_collections(self._check, value, classes, data, way)
-        if len(data) > 2 * _limits.JSON_DEPTH and is_too_deep(data):
+        if len(data) > 2 * limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
         read = from_json if compiled is None else (compiled.exact if way.is_exact else compiled.usual).validate_json
         try:
@@ -355,7 +355,7 @@ class Codec(Generic[T]):
         cls, problem = type(value), None
         if cls in EXACT or cls in FROM_TEXT or scalars.name_of(cls) is not None or kind_of(value) == "array":
             return
-        if depth > _limits.JSON_DEPTH:
+        if depth > limits.JSON_DEPTH:
             problem = TOO_DEEP
         elif isinstance(value, float):
             problem = None if math.isfinite(value) else f"{value} {NOT_A_NUMBER}"

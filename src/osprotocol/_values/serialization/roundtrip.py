@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, cast
 
 from pydantic import BaseModel
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.columns import MANY, IrregularError
@@ -67,7 +67,7 @@ class RoundTrip:
     def compare(self, value: Any, back: Any) -> Notes:
         """The notes that make `back` the same as `value`, as far as notes can. Neither is changed."""
         cls: Any = type(value)
-        if value is back or len(self._path) > 2 * _limits.JSON_DEPTH:
+        if value is back or len(self._path) > 2 * limits.JSON_DEPTH:
             return {}
         if cls is type(back) and isinstance(value, BaseModel):
             return self._model(value, back)

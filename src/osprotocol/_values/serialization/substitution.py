@@ -8,7 +8,7 @@ from copy import copy
 from datetime import timedelta
 from typing import Any, Final
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.kinds import SCALARS, kind_of, parts_of, set_field
 from osprotocol._values.inspection.traversal import classes_in
@@ -39,7 +39,7 @@ def replace_parts(
     """
 
     def visit(part: Any, path: str, depth: int) -> Any:
-        if depth > _limits.JSON_DEPTH:
+        if depth > limits.JSON_DEPTH:
             raise InvalidValueError(what, ((path, TOO_DEEP),))
         if is_meant(type(part)):
             part = replace(part, path)
@@ -84,7 +84,7 @@ def _plain_time(part: Any, path: str) -> timedelta | None:
 def with_dict_classes(valid: Any, given: Any, depth: int = 0) -> Any:
     """A validated value in which the `DICTS` that were given for a dict still have their class."""
     cls = type(valid)
-    if valid is given or depth > _limits.JSON_DEPTH:
+    if valid is given or depth > limits.JSON_DEPTH:
         return valid
     if cls in (list, tuple) and type(given) is cls and len(valid) == len(given):
         return cls([with_dict_classes(one, other, depth + 1) for one, other in zip(valid, given, strict=True)])

@@ -15,7 +15,7 @@ from typing import Any, Literal, TypeAlias
 from pydantic import BaseModel, RootModel
 from pydantic_core import from_json, to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.annex import Annexed, Notes, annex_for, notes_in
 from osprotocol._values.attachments import attachment_of, link_of
 from osprotocol._values.frames import scalars
@@ -77,7 +77,7 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         own: _Own = {}
         warn_of_losses(what, list(_losses(value, writable, role, bool(exact), own)))
         annex = annex_for(_notes(writable, own) | exact)
-    if (size := len(data) + len(annex)) > (limit := getattr(_limits, limit_name)):
+    if (size := len(data) + len(annex)) > (limit := getattr(limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
     if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
         annex = annex_for(notes_in(annex) | {SECRETS: schema_of_masks(masked(value, from_json(data)))})

@@ -25,8 +25,8 @@ from typing import Any, Final
 
 from pydantic import BaseModel
 
-from osprotocol import _limits
-from osprotocol._packages import is_installed
+from osprotocol._foundation import limits
+from osprotocol._foundation.packages import is_installed
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import (
     LIVE,
@@ -126,7 +126,7 @@ class Writer:
             return value
         if id(value) in self._written:
             return {TYPE: _SAME, "value": self._written[id(value)][0]}
-        if self._depth > _limits.JSON_DEPTH // 4:
+        if self._depth > limits.JSON_DEPTH // 4:
             raise UnstorableError(value)
         self._depth += 1
         try:

@@ -13,7 +13,7 @@ from typing import Any
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.json import encode
 from osprotocol._values.tagged.data import TYPE, Reader, UnstorableError, Writer, name_of
 
@@ -42,7 +42,7 @@ class ExceptionReader(Reader):
 
 def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dict[str, Any]:
     """The state of an exception as JSON data. The names of the parts that cannot be stored are added to `lost`."""
-    room = _limits.PAYLOAD_BYTES
+    room = limits.PAYLOAD_BYTES
 
     def kept(parts: dict[str, Any]) -> dict[str, Any]:
         nonlocal room
@@ -69,7 +69,7 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
     }
     text = _text_of(error)
     if text is not None and _text_of(_built(type(error), state)) != text:
-        state["text"] = text[: _limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
+        state["text"] = text[: limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
     return state
 
 

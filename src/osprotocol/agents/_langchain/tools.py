@@ -21,7 +21,7 @@ from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.types import Command, interrupt
 from pydantic import ValidationError
 
-from osprotocol._ids import random_uuid
+from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, exposing
 from osprotocol.agents._langchain.events import Events, add_event
 from osprotocol.agents._langchain.graphs import FROM_GRAPH

@@ -11,7 +11,7 @@ from langgraph.types import Interrupt
 from pydantic import JsonValue, TypeAdapter, WithJsonSchema
 from pydantic_core import to_json
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._values.schemas.reader import resolve
 from osprotocol.agents._hosted import about
 from osprotocol.agents._langgraph.threads import OwnSaver, Questions, interrupts_in
@@ -141,7 +141,7 @@ def _is_discriminator(key: str, value: Any) -> bool:
 
 
 def _shortened(prompt: str) -> str:
-    limit = _limits.TEXT_CHARACTERS
+    limit = limits.TEXT_CHARACTERS
     return prompt if len(prompt) <= limit else f"{prompt[: limit - 1]}…"
 
 

@@ -13,7 +13,7 @@ from langchain_core.messages import BaseMessage, convert_to_messages
 from langgraph.graph import MessagesState, StateGraph
 from langgraph.types import Command, Overwrite, Send
 
-from osprotocol._ids import random_uuid
+from osprotocol._foundation.ids import random_uuid
 from osprotocol._runtime.marks import subject_of
 from osprotocol._values.inspection.kinds import LIVE, fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered

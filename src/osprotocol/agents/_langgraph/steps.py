@@ -19,7 +19,7 @@ from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
-from osprotocol._ids import random_uuid
+from osprotocol._foundation.ids import random_uuid
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol.agents._hosted import StepSettings, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers

@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 from langgraph.store.base import BaseStore, PutOp
 from langgraph.store.memory import InMemoryStore
 
-from osprotocol._ids import random_uuid
+from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered, setting
 from osprotocol.agents._langgraph.threads import token_of
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects

@@ -15,7 +15,7 @@ from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver, Check
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.types import Command, Interrupt
 
-from osprotocol._ids import random_uuid
+from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.checkpoints import CheckpointLog

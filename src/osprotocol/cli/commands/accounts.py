@@ -9,8 +9,8 @@ from typing import Annotated
 
 import typer
 
-from osprotocol import _limits
-from osprotocol._clock import SystemClock, from_datetime, to_datetime, to_iso
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol.cli.commands.channels import read_addresses
 from osprotocol.cli.commands.requests import By
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -348,9 +348,9 @@ async def audit_list(
     limit: Annotated[
         int,
         typer.Option(
-            "--limit", metavar="N", min=1, max=_limits.NUMBER, help="Number of records to show, from the newest."
+            "--limit", metavar="N", min=1, max=limits.NUMBER, help="Number of records to show, from the newest."
         ),
-    ] = _limits.PAGE_SIZE_DEFAULT,
+    ] = limits.PAGE_SIZE_DEFAULT,
 ) -> None:
     """List the actions of users, oldest first."""
     async with session.services() as services:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from osprotocol._clock import SystemClock
+from osprotocol._foundation.clock import SystemClock
 from osprotocol.cli.django_project import or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, to_json, write

@@ -9,7 +9,7 @@ import typer
 
 from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING, Selector, reject_empty, rejected, steer
 from osprotocol._client.engine_access import engine_of
-from osprotocol._ids import RUN_ID_CHARACTERS, typed_id
+from osprotocol._foundation.ids import RUN_ID_CHARACTERS, typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol.cli.commands.requests import By, Reason
 from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from osprotocol._urls import is_postgres
+from osprotocol._foundation.urls import is_postgres
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command

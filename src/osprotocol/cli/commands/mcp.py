@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._extras import require_extra
-from osprotocol._tasks import cancel_all
+from osprotocol._foundation.extras import require_extra
+from osprotocol._foundation.tasks import cancel_all
 from osprotocol.cli.commands.workers import Concurrency, Targets
 from osprotocol.cli.django_project import or_project
 from osprotocol.cli.exits import CommandError, ExitCode

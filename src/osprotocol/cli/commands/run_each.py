@@ -7,10 +7,10 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
-from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.start_labels import with_caller_labels
-from osprotocol._encodings import BYTE_ORDER_MARK
+from osprotocol._foundation import limits
+from osprotocol._foundation.encodings import BYTE_ORDER_MARK
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, say, to_json, write
@@ -20,7 +20,7 @@ from osprotocol.errors import InvalidValueError, LimitExceededError
 from osprotocol.protocol.http import RunIds
 from osprotocol.workflow import Workflow
 
-_FILE_BYTES = 4 * _limits.VALUE_BYTES
+_FILE_BYTES = 4 * limits.VALUE_BYTES
 _INPUT = re.compile(rf"[^\s{BYTE_ORDER_MARK}][^\r\n]*")
 
 
@@ -50,16 +50,16 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
         InvalidValueError: a line is not a valid input. The error names the line.
     """
     text = read_stdin(most_bytes=_FILE_BYTES) if file == "-" else read_file(file, "--each", most_bytes=_FILE_BYTES)
-    if (count := sum(1 for _ in _INPUT.finditer(text))) > _limits.MANY_STARTS:
-        raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", _limits.MANY_STARTS)
+    if (count := sum(1 for _ in _INPUT.finditer(text))) > limits.MANY_STARTS:
+        raise LimitExceededError(f"inputs in {file}", count, "MANY_STARTS", limits.MANY_STARTS)
     inputs = []
     for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
         line = line.lstrip(BYTE_ORDER_MARK)  # of files that were joined
         if not line.strip():
             continue
         what = f"line {number} of {'standard input' if file == '-' else file}"
-        if len(line) > _limits.VALUE_BYTES:
-            raise LimitExceededError(what, len(line), "VALUE_BYTES", _limits.VALUE_BYTES)
+        if len(line) > limits.VALUE_BYTES:
+            raise LimitExceededError(what, len(line), "VALUE_BYTES", limits.VALUE_BYTES)
         try:
             inputs.append(workflow.parameters.dump_given(parse(line, what)))
         except InvalidValueError as error:

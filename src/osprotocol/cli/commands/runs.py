@@ -9,9 +9,9 @@ from typing import Annotated, Any
 
 import typer
 
-from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
-from osprotocol._tasks import cancel_all
+from osprotocol._foundation import limits
+from osprotocol._foundation.tasks import cancel_all
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.status import (
     awaited,
@@ -91,8 +91,8 @@ async def list_runs(
     ended_since: EndedSince = None,
     parent: Annotated[str | None, typer.Option("--parent", metavar="RUN", help="Only children of this run.")] = None,
     limit: Annotated[
-        int, typer.Option("--limit", "-n", min=1, max=_limits.NUMBER, help="Number of runs.")
-    ] = _limits.PAGE_SIZE_DEFAULT,
+        int, typer.Option("--limit", "-n", min=1, max=limits.NUMBER, help="Number of runs.")
+    ] = limits.PAGE_SIZE_DEFAULT,
     everything: Annotated[bool, typer.Option("--all", "-a", help="List all runs.")] = False,
 ) -> None:
     """List runs, newest first."""
@@ -140,7 +140,7 @@ async def _fetch_runs(client: Client, run_filter: RunFilter, limit: int | None) 
     runs: list[RunSnapshot] = []
     cursor: str | None = None
     while True:
-        size = _limits.PAGE_SIZE if limit is None else min(limit - len(runs), _limits.PAGE_SIZE)
+        size = limits.PAGE_SIZE if limit is None else min(limit - len(runs), limits.PAGE_SIZE)
         page = await client.runs(**run_filter, limit=size, cursor=cursor)
         runs += page.items
         cursor = page.next_cursor
@@ -212,7 +212,7 @@ async def show(
             if session.json and large is not None and large.size <= WHOLE_BYTES:
                 result = await execution.read_value(large)
         requests = execution.requests
-        children = (await client.runs(parent=run.id, limit=_limits.PAGE_SIZE)).items
+        children = (await client.runs(parent=run.id, limit=limits.PAGE_SIZE)).items
     if session.json:
         parts: dict[str, Sequence[Wire]] = {"requests": requests, "steps": steps, "children": children}
         lists = {name: [one.to_wire() for one in items] for name, items in parts.items()}
@@ -336,7 +336,7 @@ def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], 
             "Cancelled by": run.cancelled_by,
             "Reason": run.cancel_reason,
             "Paused": next((wait.prompt or "yes" for wait in run.waiting_on if wait.kind == "paused"), None),
-            "Error": short(f"{run.error.type}: {run.error.message}", _limits.ERROR_CHARACTERS) if run.error else None,
+            "Error": short(f"{run.error.type}: {run.error.message}", limits.ERROR_CHARACTERS) if run.error else None,
         }
     )
     if run.error and run.error.traceback:
@@ -409,7 +409,7 @@ async def logs(
     follow: Follow = False,
     tail: Annotated[
         int | None,
-        typer.Option("--tail", "-n", min=1, max=_limits.NUMBER, help="Number of lines to show, from the newest."),
+        typer.Option("--tail", "-n", min=1, max=limits.NUMBER, help="Number of lines to show, from the newest."),
     ] = None,
 ) -> None:
     """Print the log of a run. With --follow, also the text that running steps send."""
@@ -448,7 +448,7 @@ async def events(
         typer.Option(
             "--after",
             min=0,
-            max=_limits.NUMBER,
+            max=limits.NUMBER,
             help="Only events after this number, or after this cursor for all runs.",
         ),
     ] = 0,
@@ -459,7 +459,7 @@ async def events(
         if follow:
             async for event in engine.events(run_id, after):
                 await _write_event(session, engine, event, with_run=run is None)
-        while not follow and (found := await engine.read_events(run_id, after, _limits.PAGE_SIZE)):
+        while not follow and (found := await engine.read_events(run_id, after, limits.PAGE_SIZE)):
             for event in found:
                 await _write_event(session, engine, event, with_run=run is None)
             after = found[-1].cursor if run is None else found[-1].number

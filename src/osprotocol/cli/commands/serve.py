@@ -10,8 +10,8 @@ from urllib.parse import quote
 
 import typer
 
-from osprotocol._clock import SystemClock, to_datetime
-from osprotocol._platform import check_embedded
+from osprotocol._foundation.clock import SystemClock, to_datetime
+from osprotocol._foundation.platform import check_embedded
 from osprotocol.cli.commands.channels import channel_settings
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.commands.sso import (

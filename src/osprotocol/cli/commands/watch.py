@@ -6,7 +6,7 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._text.status import state_text
 from osprotocol.cli.interactive.display import count_text, progress_text
 from osprotocol.cli.interrupt import Interrupts
@@ -47,7 +47,7 @@ async def watch(session: Session, chosen: RunFilter) -> None:
 async def _fetch_runs(client: Client, run_filter: RunFilter, wanted: set[RunStatus]) -> list[RunSnapshot]:
     """Return the unfinished runs, followed by the newest runs that have ended."""
     runs: list[RunSnapshot] = []
-    for statuses, limit in ((wanted - FINAL_STATUSES, _limits.PAGE_SIZE), (wanted & FINAL_STATUSES, _MAX_ENDED_RUNS)):
+    for statuses, limit in ((wanted - FINAL_STATUSES, limits.PAGE_SIZE), (wanted & FINAL_STATUSES, _MAX_ENDED_RUNS)):
         if statuses:
             page = await client.runs(status=sorted(statuses), limit=limit, **run_filter)
             runs += page.items

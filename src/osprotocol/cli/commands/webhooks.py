@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from osprotocol._clock import SystemClock, from_datetime, to_iso
+from osprotocol._foundation.clock import SystemClock, from_datetime, to_iso
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import clean, say, when

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from osprotocol import _limits
-from osprotocol._exit import process_exit
-from osprotocol._platform import check_embedded
+from osprotocol._foundation import limits
+from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.platform import check_embedded
 from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -48,7 +48,7 @@ Concurrency = Annotated[
 Grace = Annotated[
     str, typer.Option("--grace", metavar="DURATION", help="Time that running steps have to finish when osp stops.")
 ]
-DEFAULT_GRACE = f"{_limits.SHUTDOWN_GRACE_MS // 1_000}s"
+DEFAULT_GRACE = f"{limits.SHUTDOWN_GRACE_MS // 1_000}s"
 
 
 @command("worker", kind=ConfigurableCommand)

@@ -9,10 +9,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from osprotocol._foundation.tasks import cancel_all
 from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
 from osprotocol._runtime.operations.interruption import note_interruption
-from osprotocol._tasks import cancel_all
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.display import Display

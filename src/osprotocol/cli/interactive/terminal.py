@@ -9,7 +9,7 @@ import sys
 import threading
 from concurrent.futures import Future
 
-from osprotocol._platform import is_windows
+from osprotocol._foundation.platform import is_windows
 from osprotocol.cli.output import clean
 
 _READ_BYTES = 4_096

@@ -11,10 +11,10 @@ from fastapi import APIRouter, Request
 from pydantic_core import to_json
 from starlette.responses import Response
 
-from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.attend import open_requests
-from osprotocol._encodings import as_utf8
+from osprotocol._foundation import limits
+from osprotocol._foundation.encodings import as_utf8
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.redaction import redact_text
@@ -216,7 +216,7 @@ class _Methods:
         options = RunOptions(
             labels={
                 CONTEXT: message.get("contextId") or digest[:32],
-                MESSAGE: message["messageId"][: _limits.LABEL_VALUE_CHARACTERS],
+                MESSAGE: message["messageId"][: limits.LABEL_VALUE_CHARACTERS],
             },
             # Agents send a message again when they get no answer; another one may have the same id.
             idempotency_key=f"a2a-{digest}",
@@ -297,7 +297,7 @@ class _Methods:
     async def _count(self, chosen: Filter) -> int:
         count, cursor = 0, None
         for _ in range(_COUNTED):
-            page = await self.gateway.engine.list_runs(chosen, _limits.PAGE_SIZE, cursor)
+            page = await self.gateway.engine.list_runs(chosen, limits.PAGE_SIZE, cursor)
             count, cursor = count + len(page.items), page.next_cursor
             if cursor is None:
                 break

@@ -15,8 +15,8 @@ from pydantic_core import to_json
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
-from osprotocol._clock import monotonic_s
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.run import RunStatus

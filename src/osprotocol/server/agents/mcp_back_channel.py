@@ -18,9 +18,9 @@ from starlette.datastructures import MutableHeaders
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from osprotocol._encodings import as_utf8
-from osprotocol._ids import Ids
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.encodings import as_utf8
+from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._values.parsing import parse
 from osprotocol.errors import NotSignedInError, TooManyRequestsError, UsageError
 from osprotocol.server.auth.authenticator import authenticator_of

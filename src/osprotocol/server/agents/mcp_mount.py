@@ -12,8 +12,8 @@ from fastapi import APIRouter, Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from osprotocol._extras import has_extra, require_extra
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.extras import has_extra, require_extra
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol.server.agents.gateway import ServerGateway
 from osprotocol.server.agents.mcp_back_channel import BackChannels
 from osprotocol.server.auth.permissions import Permission, Principal, allow

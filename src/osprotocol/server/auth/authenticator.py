@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 from fastapi import Request
 
-from osprotocol._clock import Clock
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.tasks import start_task
 from osprotocol._services.accounts.users import RIGHTS_VERSION
-from osprotocol._tasks import start_task
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import NotSignedInError, OSProtocolError
 from osprotocol.server.auth import csrf

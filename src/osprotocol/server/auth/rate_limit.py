@@ -11,7 +11,7 @@ from typing import Any
 
 from starlette.datastructures import Headers
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._http.address import is_loopback
 from osprotocol._lifecycle.votes import identity
 from osprotocol.errors import TooManyRequestsError

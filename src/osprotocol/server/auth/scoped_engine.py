@@ -21,7 +21,7 @@ from osprotocol._engine.views.snapshots import StoredUpdate, prefetch_snapshots,
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
-from osprotocol._ids import check_id, typed_id
+from osprotocol._foundation.ids import check_id, typed_id
 from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState

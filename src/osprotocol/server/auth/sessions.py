@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from starlette.requests import HTTPConnection
 from starlette.responses import Response
 
-from osprotocol._clock import Clock, to_datetime
+from osprotocol._foundation.clock import Clock, to_datetime
 from osprotocol.errors import StoreError
 from osprotocol.server.settings import ServerSettings
 

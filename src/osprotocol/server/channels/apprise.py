@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
-from osprotocol._extras import require_extra
+from osprotocol._foundation.extras import require_extra
 from osprotocol._services.background import RetryLaterError
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.markup import break_markup, escape_markdown

@@ -16,8 +16,8 @@ from typing import Any
 
 from requests import Response, Session
 
-from osprotocol._clock import SystemClock
-from osprotocol._retry_after import retry_after_us
+from osprotocol._foundation.clock import SystemClock
+from osprotocol._foundation.retry_after import retry_after_us
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 
 

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from osprotocol._extras import has_extra
+from osprotocol._foundation.extras import has_extra
 from osprotocol._services.accounts.slack import SLACK
 from osprotocol._services.background import RetryLaterError
 from osprotocol._services.notifications.outbox import MAX_LISTED, Digest

@@ -15,9 +15,9 @@ from email.utils import format_datetime, parseaddr
 from typing import Final
 from urllib.parse import unquote, unquote_plus, unquote_to_bytes, urlsplit
 
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
+from osprotocol._foundation.invisible import escape_invisible, has_invisible
 from osprotocol._http.address import is_loopback
-from osprotocol._invisible import escape_invisible, has_invisible
 from osprotocol._values.redaction import MASK, redact_text
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.messages import NotificationMessage

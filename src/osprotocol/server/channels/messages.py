@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup
 
-from osprotocol._clock import to_datetime
-from osprotocol._invisible import mark_invisible
+from osprotocol._foundation.clock import to_datetime
+from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._lifecycle.edits import is_changed
 from osprotocol._lifecycle.eligibility import VoterSlot, required_approvals_of
 from osprotocol._lifecycle.rules import escalates_at, parse_rules

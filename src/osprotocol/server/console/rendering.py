@@ -14,8 +14,8 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 import osprotocol
-from osprotocol._clock import from_datetime, to_datetime, to_iso
-from osprotocol._invisible import mark_invisible
+from osprotocol._foundation.clock import from_datetime, to_datetime, to_iso
+from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized

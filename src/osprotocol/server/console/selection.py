@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
 
-from osprotocol._clock import from_datetime, to_datetime, to_iso
+from osprotocol._foundation.clock import from_datetime, to_datetime, to_iso
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError

@@ -12,7 +12,7 @@ import unicodedata
 from markupsafe import Markup, escape
 
 from osprotocol import _compat
-from osprotocol._invisible import PATTERN, replace_invisible
+from osprotocol._foundation.invisible import PATTERN, replace_invisible
 
 FOLD_CHARACTERS = 800
 """Text longer than this, or of more lines, is folded; all of it is one click away."""

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 import h11
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from osprotocol._clock import monotonic_s
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol.server.auth.rate_limit import address_of
 from osprotocol.server.http.middleware import ON_DISCONNECT
 

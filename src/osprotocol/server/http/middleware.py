@@ -22,9 +22,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from osprotocol import _limits
-from osprotocol._clock import monotonic_s
-from osprotocol._invisible import escape_invisible
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._values.redaction import redact_text
 from osprotocol.errors import EngineClosedError, LimitExceededError, NotPermittedError, OSProtocolError
 from osprotocol.server.auth import csrf
@@ -37,9 +37,9 @@ from osprotocol.server.settings import ServerSettings
 
 JSON_PATHS = ("/api/", "/mcp", "/a2a")
 """The paths that take JSON bodies. Pages take forms."""
-BODY_BYTES = _limits.PAYLOAD_BYTES + 65_536
+BODY_BYTES = limits.PAYLOAD_BYTES + 65_536
 """The maximum body size: a payload and its envelope."""
-LARGE_BODY_BYTES = _limits.VALUE_BYTES + 65_536
+LARGE_BODY_BYTES = limits.VALUE_BYTES + 65_536
 """The maximum body size for a token that may pass values to runs. One such request is handled at a time."""
 WEBHOOK_BODY_BYTES = 50 * 1_048_576
 """The maximum body size at a receiver or a callback URL. GitHub sends up to 25 MB, which grow as a form."""

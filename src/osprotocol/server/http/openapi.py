@@ -12,8 +12,8 @@ from pydantic import BaseModel
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue, models_json_schema
 from pydantic_core import PydanticOmit, core_schema
 
-from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol._foundation import limits
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.http import Problem
@@ -101,7 +101,7 @@ _IDEMPOTENCY_KEY_PARAMETER = {
     "in": "header",
     "required": False,
     "description": "A repeated request with the same key and body is not executed again; it gets the first response.",
-    "schema": {"type": "string", "minLength": 1, "maxLength": _limits.IDEMPOTENCY_KEY_CHARACTERS},
+    "schema": {"type": "string", "minLength": 1, "maxLength": limits.IDEMPOTENCY_KEY_CHARACTERS},
 }
 # Errors that any route can return: rejections before the route is reached, and server failures.
 COMMON_ERRORS = {

@@ -15,8 +15,8 @@ from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 from starlette.responses import Response, StreamingResponse
 
-from osprotocol import _limits
-from osprotocol._encodings import as_utf8
+from osprotocol._foundation import limits
+from osprotocol._foundation.encodings import as_utf8
 from osprotocol._values.annex import Annexed, annexes_in
 from osprotocol._values.json import decode
 from osprotocol._values.large import WHOLE_BYTES
@@ -162,9 +162,9 @@ def _key_of(request: Request) -> str | None:
     key = request.headers.get(KEY_HEADER)
     if key is None:
         return None
-    if not 0 < len(key) <= _limits.IDEMPOTENCY_KEY_CHARACTERS or any(ord(one) not in _PRINTABLE_ASCII for one in key):
+    if not 0 < len(key) <= limits.IDEMPOTENCY_KEY_CHARACTERS or any(ord(one) not in _PRINTABLE_ASCII for one in key):
         raise InvalidOptionError(
-            KEY_HEADER, f"must be 1 to {_limits.IDEMPOTENCY_KEY_CHARACTERS} printable ASCII characters"
+            KEY_HEADER, f"must be 1 to {limits.IDEMPOTENCY_KEY_CHARACTERS} printable ASCII characters"
         )
     return key
 

@@ -13,7 +13,7 @@ from email import message_from_bytes, policy
 from email.message import Message
 from typing import Any, Final
 
-from osprotocol._encodings import BYTE_ORDER_MARK
+from osprotocol._foundation.encodings import BYTE_ORDER_MARK
 from osprotocol._values.parsing import parse
 from osprotocol.errors import InvalidValueError
 

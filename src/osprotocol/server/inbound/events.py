@@ -8,7 +8,7 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import JSONResponse, PlainTextResponse, Response
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.protocol._wire import Wire
 
 _NAME_HEADERS: Final = ("x-github-event", "x-gitlab-event", "x-event-key", "x-shopify-topic", "ce-type")
@@ -50,7 +50,7 @@ def event_id(headers: Mapping[str, str], value: Any) -> str | None:
 
 
 def _is_short_text(value: object) -> bool:
-    return isinstance(value, str) and 0 < len(value) <= _limits.LABEL_VALUE_CHARACTERS and value.isprintable()
+    return isinstance(value, str) and 0 < len(value) <= limits.LABEL_VALUE_CHARACTERS and value.isprintable()
 
 
 def handshake_response(request: Request, value: Any) -> Response | None:

@@ -15,8 +15,8 @@ from urllib.parse import unquote_to_bytes, urlsplit
 import httpcore2
 import httpx2
 
-from osprotocol._clock import SystemClock
-from osprotocol._retry_after import retry_after_us
+from osprotocol._foundation.clock import SystemClock
+from osprotocol._foundation.retry_after import retry_after_us
 from osprotocol._services.background import SendResult
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 

@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from osprotocol._clock import US_PER_S
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.ids import Ids
 from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import InvalidOptionError

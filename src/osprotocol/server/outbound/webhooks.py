@@ -8,13 +8,13 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from osprotocol import __version__
-from osprotocol._clock import US_PER_S, Clock
-from osprotocol._error_log import ErrorLog
-from osprotocol._ids import Ids
+from osprotocol._foundation.clock import US_PER_S, Clock
+from osprotocol._foundation.ids import Ids
 from osprotocol._services.background import SendResult
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._services.webhooks.payloads import encode_payload
 from osprotocol._store.consumers import Webhook
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.server.outbound.proxy import OutgoingProxy
 from osprotocol.server.signatures import sign
 

@@ -8,9 +8,9 @@ from typing import Annotated, Any
 from pydantic import Field
 from starlette.responses import Response
 
-from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.responder import call_of
+from osprotocol._foundation import limits
 from osprotocol._values.annex import annex_of
 from osprotocol._values.json import digest, encode
 from osprotocol.protocol._wire import Wire
@@ -45,7 +45,7 @@ class CallBody(Wire):
 
     name: str
     value: Any = None
-    id: str | None = Field(default=None, min_length=1, max_length=_limits.IDEMPOTENCY_KEY_CHARACTERS)
+    id: str | None = Field(default=None, min_length=1, max_length=limits.IDEMPOTENCY_KEY_CHARACTERS)
     timeout_ms: int | None = Field(default=None, ge=1)
 
 

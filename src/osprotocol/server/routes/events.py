@@ -9,9 +9,9 @@ from typing import Annotated
 from fastapi import Header, Query, Request
 from starlette.responses import Response
 
-from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._engine.views.stream import parse_cursor
+from osprotocol._foundation import limits
 from osprotocol.engine import Update
 from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol.events import Event, Page
@@ -28,9 +28,9 @@ router = api_router("events")
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 After = Annotated[
-    int, Query(ge=0, le=_limits.NUMBER, description="Only events after this number (one run) or cursor (all runs).")
+    int, Query(ge=0, le=limits.NUMBER, description="Only events after this number (one run) or cursor (all runs).")
 ]
-Limit = Annotated[int, Query(ge=1, le=_limits.PAGE_SIZE, description="Items per page. A stream has no limit.")]
+Limit = Annotated[int, Query(ge=1, le=limits.PAGE_SIZE, description="Items per page. A stream has no limit.")]
 LastEventId = Annotated[
     str | None, Header(alias="Last-Event-ID", description="Where a stream resumes. Overrides ``after``.")
 ]
@@ -43,7 +43,7 @@ LogsAfter = Annotated[
     Query(
         alias="logsAfter",
         ge=0,
-        le=_limits.NUMBER,
+        le=limits.NUMBER,
         description="A stream sends only log lines after this number. Default: new lines only.",
     ),
 ]
@@ -103,7 +103,7 @@ async def list_run_events(
     here: Here,
     who: Reader,
     after: After = 0,
-    limit: Limit = _limits.PAGE_SIZE,
+    limit: Limit = limits.PAGE_SIZE,
     newest: Newest = False,
     logs_after: LogsAfter = None,
     last_event_id: LastEventId = None,
@@ -154,7 +154,7 @@ async def list_events(
     here: Here,
     who: Reader,
     after: After = 0,
-    limit: Limit = _limits.PAGE_SIZE,
+    limit: Limit = limits.PAGE_SIZE,
     newest: Newest = False,
     last_event_id: LastEventId = None,
 ) -> Response:

@@ -10,8 +10,8 @@ from fastapi import Query, Request
 from pydantic import BeforeValidator, Field
 from starlette.responses import Response, StreamingResponse
 
-from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.votes import identity
 from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact
@@ -47,9 +47,9 @@ class NewUserBody(Wire):
         password: the password. Without one, the user needs a company account, a sign-in link or a token.
     """
 
-    name: str = Field(min_length=1, max_length=_limits.NAME_CHARACTERS)
+    name: str = Field(min_length=1, max_length=limits.NAME_CHARACTERS)
     roles: tuple[RoleName, ...] = Field(min_length=1)
-    account: str | None = Field(default=None, max_length=_limits.NAME_CHARACTERS)
+    account: str | None = Field(default=None, max_length=limits.NAME_CHARACTERS)
     groups: tuple[str, ...] = ()
     workflows: tuple[str, ...] | None = Field(default=None, min_length=1)
     password: str | None = Field(default=None, repr=False)
@@ -65,7 +65,7 @@ class ChangeUserBody(Wire):
     """
 
     roles: tuple[RoleName, ...] | None = Field(default=None, min_length=1)
-    account: str | None = Field(default=None, max_length=_limits.NAME_CHARACTERS)
+    account: str | None = Field(default=None, max_length=limits.NAME_CHARACTERS)
     groups: tuple[str, ...] | None = None
     workflows: tuple[str, ...] | None = Field(default=None, min_length=1)
     all_workflows: bool = False
@@ -270,7 +270,7 @@ def _without_password(call: Call[B]) -> Call[B]:
 async def list_tokens(
     here: Here,
     who: Anybody,
-    user: Annotated[str | None, Query(max_length=_limits.NAME_CHARACTERS)] = None,
+    user: Annotated[str | None, Query(max_length=limits.NAME_CHARACTERS)] = None,
     everybody: bool = False,
 ) -> Response:
     """List your tokens, oldest first. Admins can list the tokens of all users."""
@@ -374,13 +374,13 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
 async def list_audit(
     here: Here,
     who: Auditor,
-    by: Annotated[str | None, Query(max_length=_limits.NAME_CHARACTERS)] = None,
-    run: Annotated[str | None, Query(max_length=_limits.ID_CHARACTERS)] = None,
-    request: Annotated[str | None, Query(max_length=_limits.ID_CHARACTERS)] = None,
+    by: Annotated[str | None, Query(max_length=limits.NAME_CHARACTERS)] = None,
+    run: Annotated[str | None, Query(max_length=limits.ID_CHARACTERS)] = None,
+    request: Annotated[str | None, Query(max_length=limits.ID_CHARACTERS)] = None,
     before: Annotated[
-        int | None, Query(ge=1, le=_limits.NUMBER, description="Only records with a lower number.")
+        int | None, Query(ge=1, le=limits.NUMBER, description="Only records with a lower number.")
     ] = None,
-    limit: Annotated[int, Query(ge=1, le=_limits.PAGE_SIZE)] = _limits.PAGE_SIZE_DEFAULT,
+    limit: Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)] = limits.PAGE_SIZE_DEFAULT,
 ) -> Response:
     """List the audit log, newest first. ``nextCursor`` is the ``before`` of the next page."""
     entries, following = await read_audit(here, by=by, run=run, request=request, before=before, limit=limit)
@@ -394,7 +394,7 @@ async def read_audit(
     run: str | None = None,
     request: str | None = None,
     before: int | None = None,
-    limit: int = _limits.PAGE_SIZE_DEFAULT,
+    limit: int = limits.PAGE_SIZE_DEFAULT,
 ) -> tuple[list[AuditEntry], int | None]:
     """The records that a principal sees, and the ``before`` of the next page.
 

@@ -16,13 +16,13 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 from fastapi import Query, Request
 from starlette.responses import Response
 
-from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.responder import message_of
-from osprotocol._clock import US_PER_S
-from osprotocol._error_log import describe
-from osprotocol._ids import derived_id
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.ids import derived_id
 from osprotocol._services.webhooks.receivers import Receiver
+from osprotocol._tracing.error_log import describe
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.http.openapi import responses_of
@@ -126,7 +126,7 @@ async def _read(request: Request) -> Any:
 
 async def _convert(size: int, job: Callable[[], T]) -> T:
     """Do work that grows with a body; for a large one in a thread, so that runs and other requests continue."""
-    return await asyncio.to_thread(job) if size > _limits.PAYLOAD_BYTES else job()
+    return await asyncio.to_thread(job) if size > limits.PAYLOAD_BYTES else job()
 
 
 async def _send(here: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
@@ -139,9 +139,9 @@ async def _send(here: ScopedState, receiver: Receiver, delivery: _Delivery, sign
 
 async def _start(here: ScopedState, receiver: Receiver, name: str, delivery: _Delivery, signed_id: str) -> Received:
     workflow, key = find_workflow(name), f"{receiver.name}/{signed_id}"
-    if len(key) > _limits.IDEMPOTENCY_KEY_CHARACTERS:
+    if len(key) > limits.IDEMPOTENCY_KEY_CHARACTERS:
         key = f"{receiver.name}/{hashlib.sha256(signed_id.encode()).hexdigest()}"
-    labels = {"webhook": receiver.name, "delivery": delivery.id[: _limits.LABEL_VALUE_CHARACTERS]}
+    labels = {"webhook": receiver.name, "delivery": delivery.id[: limits.LABEL_VALUE_CHARACTERS]}
     if await _has_run(here, name, key, None if delivery.id == signed_id else labels):
         return Received(runs=0)
     try:

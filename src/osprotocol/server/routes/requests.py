@@ -8,9 +8,9 @@ from typing import Annotated, Any, Literal
 from fastapi import Query
 from starlette.responses import Response
 
-from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client import responder as _responder
+from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import identity
@@ -87,9 +87,9 @@ async def list_inbox(
     mine: Annotated[bool, Query(description="Only requests that you may answer.")] = False,
     person: Annotated[
         str | None,
-        Query(max_length=_limits.NAME_CHARACTERS, description="Only requests that this person may answer."),
+        Query(max_length=limits.NAME_CHARACTERS, description="Only requests that this person may answer."),
     ] = None,
-    limit: Annotated[int, Query(ge=1, le=_limits.PAGE_SIZE)] = _limits.PAGE_SIZE_DEFAULT,
+    limit: Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)] = limits.PAGE_SIZE_DEFAULT,
     cursor: Annotated[str | None, Query(description="``nextCursor`` of the previous page.")] = None,
 ) -> Response:
     """List requests, oldest first."""
@@ -176,7 +176,7 @@ async def _answered_on_run(
 async def _asked(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
     """Every request of these kinds of a run, oldest first."""
     engine, chosen = here.engine, RequestFilter(None, run_id=run_id)
-    found = every(lambda cursor: engine.requests(chosen, _limits.PAGE_SIZE, cursor))
+    found = every(lambda cursor: engine.requests(chosen, limits.PAGE_SIZE, cursor))
     return [request async for request in found if request.kind in kinds]
 
 
@@ -300,7 +300,7 @@ async def reassign_requests(
 
     async def again(_: str | None) -> Response:
         chosen = RequestFilter(person=body.to)
-        theirs = every(lambda cursor: here.engine.requests(chosen, _limits.PAGE_SIZE, cursor))
+        theirs = every(lambda cursor: here.engine.requests(chosen, limits.PAGE_SIZE, cursor))
         return reply_items(
             [
                 Reassignment(request_id=one.id, workflow=one.workflow, outcome="reassigned")
@@ -334,7 +334,7 @@ async def put_gate(
         return _made((await here.engine.execute(execution.id, command)).reply)
 
     async def again(_: str | None) -> Response:
-        page = await here.engine.requests(RequestFilter(None, run_id=execution.id), _limits.PAGE_SIZE, None)
+        page = await here.engine.requests(RequestFilter(None, run_id=execution.id), limits.PAGE_SIZE, None)
         mine = [one for one in page.items if one.gate and one.digest == command.digest]
         return _made((mine or page.items)[-1])
 

@@ -13,9 +13,9 @@ from fastapi import Depends, Query, Request
 from pydantic import AwareDatetime, BeforeValidator
 from starlette.responses import Response, StreamingResponse
 
-from osprotocol import _limits
 from osprotocol import errors as e
-from osprotocol._ids import derived_id
+from osprotocol._foundation import limits
+from osprotocol._foundation.ids import derived_id
 from osprotocol._text.dates import compact_date
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter, Update
@@ -59,7 +59,7 @@ router = api_router("runs")
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 Steerer = Annotated[Principal, allow(Permission.STEER)]
-Limit = Annotated[int, Query(ge=1, le=_limits.PAGE_SIZE)]
+Limit = Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)]
 _CALLBACKS_S = 1.0
 
 
@@ -188,7 +188,7 @@ async def list_all_runs(
     here: Here,
     who: Reader,
     chosen: Chosen,
-    limit: Limit = _limits.PAGE_SIZE_DEFAULT,
+    limit: Limit = limits.PAGE_SIZE_DEFAULT,
     cursor: Annotated[str | None, Query(description="``nextCursor`` of the previous page.")] = None,
 ) -> Response:
     """List runs, newest first."""
@@ -226,15 +226,15 @@ async def list_steps(
     here: Here,
     who: Reader,
     limit: Annotated[
-        int | None, Query(ge=1, le=_limits.PAGE_SIZE, description="About this many on a page. Without it: all.")
+        int | None, Query(ge=1, le=limits.PAGE_SIZE, description="About this many on a page. Without it: all.")
     ] = None,
-    cursor: Annotated[int, Query(ge=0, le=_limits.NUMBER, description="``nextCursor`` of the previous page.")] = 0,
+    cursor: Annotated[int, Query(ge=0, le=limits.NUMBER, description="``nextCursor`` of the previous page.")] = 0,
 ) -> Response:
     """List the steps, sleeps, requests and child runs of a run in the order in which they started."""
     update = await here.engine.get(run_id)
     if limit is None and not cursor:
         return reply_whole_items(here.engine, await here.engine.steps(update.run_id))
-    engine, size = ScopedEngine(here.unscoped.engine, who), limit or _limits.PAGE_SIZE_DEFAULT
+    engine, size = ScopedEngine(here.unscoped.engine, who), limit or limits.PAGE_SIZE_DEFAULT
     return reply_whole_items(here.engine, *await engine.step_page(update.run_id, cursor, size))
 
 
@@ -260,8 +260,8 @@ async def list_logs(
     run_id: str,
     here: Here,
     who: Reader,
-    after: Annotated[int, Query(ge=0, le=_limits.NUMBER, description="Only lines after this number.")] = 0,
-    limit: Limit = _limits.PAGE_SIZE_DEFAULT,
+    after: Annotated[int, Query(ge=0, le=limits.NUMBER, description="Only lines after this number.")] = 0,
+    limit: Limit = limits.PAGE_SIZE_DEFAULT,
     newest: Annotated[bool, Query(description="The newest lines, regardless of ``after``.")] = False,
 ) -> Response:
     """List the log lines of a run, oldest first. ``nextCursor`` is the ``after`` of the next page."""

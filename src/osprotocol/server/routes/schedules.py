@@ -7,7 +7,7 @@ from typing import Annotated, Any
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._ids import check_name
+from osprotocol._foundation.ids import check_name
 from osprotocol.engine import NewSchedule, ScheduleAction
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import BackfillBody, ReasonBody, RunIds, ScheduleBody

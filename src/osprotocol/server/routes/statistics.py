@@ -7,8 +7,8 @@ from typing import Annotated
 from fastapi import Query
 from starlette.responses import Response
 
-from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol._foundation import limits
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
@@ -24,7 +24,7 @@ router = api_router("statistics")
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 Columns = Annotated[
-    int, Query(ge=1, le=_limits.PAGE_SIZE, description="In how many parts of the period the runs are counted.")
+    int, Query(ge=1, le=limits.PAGE_SIZE, description="In how many parts of the period the runs are counted.")
 ]
 
 

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from starlette.requests import HTTPConnection
 
-from osprotocol._clock import Clock
-from osprotocol._extras import require_extra
+from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.extras import require_extra
 from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.protocol.http import ROLES

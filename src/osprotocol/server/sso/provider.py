@@ -9,10 +9,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode, urlsplit
 
-from osprotocol._clock import US_PER_S, Clock, monotonic_s
+from osprotocol._foundation.clock import US_PER_S, Clock, monotonic_s
+from osprotocol._foundation.invisible import replace_invisible
 from osprotocol._http.address import is_loopback
 from osprotocol._http.documents import fetch
-from osprotocol._invisible import replace_invisible
 from osprotocol._lifecycle.votes import identity
 from osprotocol._services.accounts.sso import Account, Gap
 from osprotocol.errors import EngineError

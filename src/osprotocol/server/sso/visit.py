@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from starlette.requests import HTTPConnection
 from starlette.responses import Response
 
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 
 _MAX_AGE_S = 600
 """How long somebody may take to sign in there."""

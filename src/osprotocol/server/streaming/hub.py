@@ -12,9 +12,9 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import TypeVar, cast
 
-from osprotocol._clock import monotonic_s
-from osprotocol._error_log import ErrorLog
-from osprotocol._tasks import start_task
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.tasks import start_task
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.engine import Engine
 from osprotocol.errors import EngineClosedError, RunNotFoundError, StoreError, TooManyRequestsError
 from osprotocol.protocol.events import Event

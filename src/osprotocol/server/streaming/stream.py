@@ -15,8 +15,8 @@ from starlette.background import BackgroundTask
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from osprotocol._clock import monotonic_s
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol.engine import Engine
 from osprotocol.errors import OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol import Retry
-from osprotocol._clock import to_datetime, to_iso
+from osprotocol._foundation.clock import to_datetime, to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol.errors import InputExpiredError, InvalidOptionError, InvalidTransitionError
 from tests.lab.sim.crossings import rules

@@ -32,7 +32,12 @@ _TURNS = 60_000
 _TRIES = 4
 _THREADS = 2
 _BATCHES = (
-    *("_limits.PAGE_SIZE", "_engine.engine._STARTS_AT_ONCE", "_engine.pruning._AT_ONCE", "_store.restore._AT_ONCE"),
+    *(
+        "_foundation.limits.PAGE_SIZE",
+        "_engine.engine._STARTS_AT_ONCE",
+        "_engine.pruning._AT_ONCE",
+        "_store.restore._AT_ONCE",
+    ),
     *("_engine.runs.admission._AT_ONCE", "_engine.worker.timers._DUE_AT_ONCE", "_engine.worker.versions._AT_ONCE"),
 )
 """The sizes that are made so small that a few runs fill them."""

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from osprotocol import Context, Retry, RunStatus, current_step, step, testing, workflow
-from osprotocol._clock import to_datetime
+from osprotocol._foundation.clock import to_datetime
 from osprotocol.protocol.events import Event, EventType
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.console.summaries.headline import headline

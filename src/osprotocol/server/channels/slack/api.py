@@ -8,9 +8,9 @@ from http import HTTPStatus
 from http.client import HTTPException
 from typing import Any, Final
 
-from osprotocol._clock import US_PER_S
-from osprotocol._extras import require_extra
-from osprotocol._retry_after import retry_after_us
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.extras import require_extra
+from osprotocol._foundation.retry_after import retry_after_us
 from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
 from osprotocol.server.channels.threads import in_thread

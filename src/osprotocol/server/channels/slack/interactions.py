@@ -10,8 +10,8 @@ import logging
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
-from osprotocol._error_log import ErrorLog
 from osprotocol._text.status import receipt
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.http import VoteBody

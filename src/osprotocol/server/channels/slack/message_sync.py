@@ -6,9 +6,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from osprotocol._clock import US_PER_S
 from osprotocol._engine.views.lookup import find_request
-from osprotocol._error_log import is_outage
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.background import BackgroundService
 from osprotocol._services.notifications.chat_messages import (
@@ -22,6 +21,7 @@ from osprotocol._services.notifications.chat_messages import (
 )
 from osprotocol._services.notifications.outbox import Digest
 from osprotocol._store.interface import Reader
+from osprotocol._tracing.error_log import is_outage
 from osprotocol.errors import UsageError
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, Slack

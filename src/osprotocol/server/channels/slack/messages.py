@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from osprotocol._invisible import mark_invisible
+from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.status import receipt
 from osprotocol._values.attachments import attachments_in, described

@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from osprotocol._error_log import ErrorLog
-from osprotocol._tasks import cancel_all, start_task
+from osprotocol._foundation.tasks import cancel_all, start_task
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.server.channels.slack.api import Slack
 from osprotocol.server.channels.slack.interactions import InteractionHandler
 from osprotocol.server.channels.slack.message_sync import MessageSync

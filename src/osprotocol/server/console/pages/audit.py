@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol._lifecycle.ticks import zone_named
 from osprotocol._text.audit_files import as_csv, as_ndjson, read_bound
 from osprotocol._values.json import encode
@@ -29,7 +29,7 @@ _FIELDS = ("by", "run", "request")
 
 def _asked(request: Request) -> dict[str, str]:
     """The filter in the address."""
-    found = {name: request.query_params.get(name, "").strip()[: _limits.ID_CHARACTERS] for name in _FIELDS}
+    found = {name: request.query_params.get(name, "").strip()[: limits.ID_CHARACTERS] for name in _FIELDS}
     return {name: value for name, value in found.items() if value}
 
 
@@ -42,7 +42,7 @@ async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse
     except InvalidOptionError as error:
         problem = error
     start, asked = number_in(request, "before"), _asked(request)
-    entries, following = await read_audit(here, **asked, before=start, limit=_limits.PAGE_SIZE_DEFAULT)
+    entries, following = await read_audit(here, **asked, before=start, limit=limits.PAGE_SIZE_DEFAULT)
     return await render(
         request,
         "audit.html",
@@ -76,7 +76,7 @@ async def export(request: Request, here: Here, who: Auditor) -> Response:
     async def lines() -> AsyncIterator[bytes]:
         before: int | None = None
         while True:
-            entries, before = await read_audit(here, **asked, before=before, limit=_limits.PAGE_SIZE)
+            entries, before = await read_audit(here, **asked, before=before, limit=limits.PAGE_SIZE)
             if entries:
                 yield "".join(f"{encode(entry.to_wire())}\n" for entry in entries).encode()
             if before is None:

@@ -7,8 +7,8 @@ from typing import Annotated, Any, Final
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol import _limits
-from osprotocol._extras import has_extra
+from osprotocol._foundation import limits
+from osprotocol._foundation.extras import has_extra
 from osprotocol._store.callback_urls import SECRET
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
 from osprotocol.server.auth.authenticator import acting_as, authenticator_of
@@ -116,4 +116,4 @@ def device_name(agent: str) -> str:
     """``Safari on iPhone``, from what a browser says of itself."""
     browser = next((name for mark, name in _BROWSERS if mark in agent), "Browser")
     system = next((name for name in _SYSTEMS if name in agent), "")
-    return f"{browser} on {system}"[: _limits.NAME_CHARACTERS] if system else browser
+    return f"{browser} on {system}"[: limits.NAME_CHARACTERS] if system else browser

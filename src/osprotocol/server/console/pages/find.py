@@ -10,7 +10,7 @@ from urllib.parse import quote
 from fastapi import Request
 from fastapi.responses import HTMLResponse
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -67,7 +67,7 @@ async def find_page(
     request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)], q: str = ""
 ) -> HTMLResponse:
     """What fits the words in the address; without any, the pages and what can be done there."""
-    text = q.strip()[: _limits.SEARCH_CHARACTERS]
+    text = q.strip()[: limits.SEARCH_CHARACTERS]
     groups = await _ways(here, text)
     is_searched = len(text) >= _LEAST_CHARACTERS
     given = await _search(here, Filter(arguments=text)) if is_searched else []

@@ -8,8 +8,8 @@ from typing import Annotated, Any
 from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol import _limits
-from osprotocol._invisible import mark_invisible
+from osprotocol._foundation import limits
+from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._text.facts import facts_in, totals_of
 from osprotocol._text.status import receipt, starters_text
 from osprotocol.errors import InvalidOptionError, OSProtocolError
@@ -116,7 +116,7 @@ async def show(
 
 def filter_in(http: HttpRequest) -> InboxFilter:
     """The filter in the address. Links and forms pass it on."""
-    workflow, text = (http.query_params.get(name, "")[: _limits.SEARCH_CHARACTERS] for name in ("workflow", "text"))
+    workflow, text = (http.query_params.get(name, "")[: limits.SEARCH_CHARACTERS] for name in ("workflow", "text"))
     return InboxFilter(mark_invisible(workflow.strip()), text.strip(), readers_mark())
 
 
@@ -133,14 +133,14 @@ async def _done(here: ScopedState, only: InboxFilter) -> list[Request]:
     before: int | None = None
     for _ in range(5):
         entries = await here.services.audit_log.entries(
-            workflows=here.who.workflows, before=before, limit=_limits.PAGE_SIZE
+            workflows=here.who.workflows, before=before, limit=limits.PAGE_SIZE
         )
         for entry in entries:
             if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
                 request = found.get(entry.request_id) or await _known(here, entry.request_id)
                 if request is not None and request.kind in eligibility.INBOX_KINDS and only.matches(request):
                     found[entry.request_id] = request
-        if len(entries) < _limits.PAGE_SIZE or len(found) >= _SHOWN:
+        if len(entries) < limits.PAGE_SIZE or len(found) >= _SHOWN:
             break
         before = entries[-1].number
     return list(found.values())[:_SHOWN]
@@ -160,7 +160,7 @@ async def _known(here: ScopedState, request_id: str) -> Request | None:
 async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
     """Decide many approvals: first all of them are shown once more, then each gets its own result."""
     form = await http.form()
-    picks = [str(value).partition(" ")[::2] for value in form.getlist("pick")][: _limits.PAGE_SIZE]
+    picks = [str(value).partition(" ")[::2] for value in form.getlist("pick")][: limits.PAGE_SIZE]
     decision, reason = str(form.get("decision", "")), str(form.get("reason", ""))
     view = "all" if form.get("view") == "all" else "mine"
     if decision not in ("approve", "reject") or not picks:

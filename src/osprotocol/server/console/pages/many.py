@@ -14,8 +14,8 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse
 from starlette.datastructures import FormData, QueryParams
 
-from osprotocol import _limits
 from osprotocol._client.bulk import ACTION_BY_NAME, Selector
+from osprotocol._foundation import limits
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.http import BulkBody
@@ -32,7 +32,7 @@ from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
-PORTION = _limits.PAGE_SIZE
+PORTION = limits.PAGE_SIZE
 """Of all runs that match, so many are changed by one request."""
 _ASKED = ("cancel", "retry")
 _NAMED = 20
@@ -78,8 +78,8 @@ def _order(form: FormData, moment: datetime) -> Order:
     action, reason = str(form.get("action", "")), str(form.get("reason", "")).strip()
     if action not in ACTIONS:
         raise InvalidOptionError("action", f"must be one of {', '.join(ACTIONS)}")
-    if len(reason) > _limits.TEXT_CHARACTERS:
-        raise InvalidOptionError("reason", f"is over the limit TEXT_CHARACTERS = {_limits.TEXT_CHARACTERS}")
+    if len(reason) > limits.TEXT_CHARACTERS:
+        raise InvalidOptionError("reason", f"is over the limit TEXT_CHARACTERS = {limits.TEXT_CHARACTERS}")
     back, matching = (
         urlencode([pair for pair in parse_qsl(str(form.get(name, ""))) if pair[0] in (*FIELDS, "cursor")])
         for name in ("back", "matching")
@@ -94,7 +94,7 @@ def _order(form: FormData, moment: datetime) -> Order:
 @router.post("/runs/bulk")
 async def steer_many(request: Request, here: Here, who: Annotated[Principal, allow(Permission.STEER)]) -> HTMLResponse:
     """Do one thing to each marked run, or to each that matches a filter. What cannot be taken back is shown first."""
-    form = await request.form(max_files=0, max_fields=2 * _limits.PAGE_SIZE + 20)
+    form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
     order, engine = _order(form, now(request)), ScopedEngine(here.unscoped.engine, who)
     marked, repeated, following = _ids(form, "run"), _ids(form, "again"), None
     if order.matching:
@@ -154,4 +154,4 @@ async def _count(here: ScopedState, chosen: Filter, action: Action) -> Found:
 
 
 def _ids(form: FormData, name: str) -> list[str]:
-    return list(dict.fromkeys(str(run_id) for run_id in form.getlist(name)))[: _limits.PAGE_SIZE]
+    return list(dict.fromkeys(str(run_id) for run_id in form.getlist(name)))[: limits.PAGE_SIZE]

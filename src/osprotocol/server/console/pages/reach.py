@@ -7,7 +7,7 @@ from typing import Annotated, Any
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol._clock import US_PER_MS, US_PER_S
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.reach import Address, ReachTest

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
-from osprotocol._clock import from_datetime, to_iso
-from osprotocol._invisible import escape_invisible
+from osprotocol._foundation.clock import from_datetime, to_iso
+from osprotocol._foundation.invisible import escape_invisible
 from osprotocol.engine import Engine
 from osprotocol.protocol.events import LogLine
 from osprotocol.protocol.run import RunStatus

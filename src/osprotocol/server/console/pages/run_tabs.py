@@ -7,7 +7,7 @@ from typing import Any
 
 from fastapi import Request
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.events import Event
@@ -47,7 +47,7 @@ async def tab_variables(
             return await _values(here, run)
         case "requests":
             request_filter, cursor = RequestFilter(open=None, run_id=run.id), request.query_params.get("cursor")
-            return {"asked": await here.engine.requests(request_filter, _limits.PAGE_SIZE_DEFAULT, cursor)}
+            return {"asked": await here.engine.requests(request_filter, limits.PAGE_SIZE_DEFAULT, cursor)}
         case "events":
             return await _events(request, here, run)
         case "audit":
@@ -74,7 +74,7 @@ async def _values(here: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     first, last = await here.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
     if run.status is RunStatus.COMPLETED:
         last = await here.engine.read_events(run.id, 0, -1)
-    children = await here.engine.list_runs(Filter(parent_id=run.id), _limits.PAGE_SIZE_DEFAULT, None)
+    children = await here.engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE_DEFAULT, None)
     return {
         "input": data_of(first).get("input"),
         "large_input": first[-1].large if first else None,

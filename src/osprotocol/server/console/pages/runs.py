@@ -10,8 +10,8 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse
 from starlette.datastructures import QueryParams
 
-from osprotocol import _limits
-from osprotocol._clock import to_datetime
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import to_datetime
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
@@ -54,10 +54,10 @@ async def runs_page(request: Request, here: Here, who: Annotated[Principal, allo
     try:
         check_filters(request, (*FIELDS, "cursor"))
         chosen = selected(query, moment)
-        page = await here.engine.list_runs(chosen, _limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
+        page = await here.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, query.get("cursor"))
     except InvalidOptionError as error:
         problem, chosen = error, selected(QueryParams(), moment)
-        page = await here.engine.list_runs(chosen, _limits.PAGE_SIZE_DEFAULT, None)
+        page = await here.engine.list_runs(chosen, limits.PAGE_SIZE_DEFAULT, None)
     picture = await _picture(request, here, chosen, moment)
     statistics = await here.client.statistics()
     return await render(

@@ -14,7 +14,7 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._definition.parameters import named_by_shape
-from osprotocol._ids import Ids
+from osprotocol._foundation.ids import Ids
 from osprotocol._values.parsing import parse
 from osprotocol.engine import Filter
 from osprotocol.errors import (

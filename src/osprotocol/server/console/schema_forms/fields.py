@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from osprotocol._invisible import mark_invisible
+from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._text.numbers import Mark
 from osprotocol._values.attachments import describe
 from osprotocol.server.console.schema_forms.entries import ROOT, Entries, child, first_of, inputs_for, rows_of

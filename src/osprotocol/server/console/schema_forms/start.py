@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol import _limits
 from osprotocol._definition.parameters import named
-from osprotocol._durations import read_duration
+from osprotocol._foundation import limits
+from osprotocol._foundation.durations import read_duration
 from osprotocol._values.json import digest, encode
 from osprotocol.engine import Update
 from osprotocol.errors import DuplicateRequestError, InvalidOptionError, InvalidValueError
@@ -53,7 +53,7 @@ def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tupl
     try:
         if seconds is not None:
             action: Any = entries["on_timeout"] if entries["on_timeout"] in dict(ACTIONS) else "fail"
-            timeout = Timeout(ms=round(min(seconds, _limits.DURATION_MS) * 1_000), on_timeout=action)
+            timeout = Timeout(ms=round(min(seconds, limits.DURATION_MS) * 1_000), on_timeout=action)
         return RunOptions(timeout=timeout, labels=labels, idempotency_key=entries["key"] or None), []
     except InvalidOptionError as error:
         return None, [(_FIELD_BY_OPTION[error.option], error.problem)]
@@ -88,6 +88,6 @@ def _input_json(name: str, form: Form | None) -> bytes:
         raise InvalidValueError(f"input of workflow {name!r}", parsed.problems)
     fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)
     text = encode(fields)
-    if len(text.encode()) > _limits.PAYLOAD_BYTES:
+    if len(text.encode()) > limits.PAYLOAD_BYTES:
         raise InvalidValueError(f"input of workflow {name!r}", (("$", "is too large"),))
     return workflow.parameters.dump(*workflow.parameters.read_named(fields))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from osprotocol._packages import installed_root
+from osprotocol._foundation.packages import installed_root
 
 _FRAME = re.compile(r'  File "(?P<file>[^"]+)", line (?P<number>[0-9]+), in (?P<function>.+)')
 _GROUP_PREFIX = re.compile(r"(?: *\| )+")

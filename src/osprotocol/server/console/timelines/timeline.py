@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.engine import EventHead
 from osprotocol.protocol.events import STEPS_OVER, Event
 from osprotocol.protocol.snapshot import ExecutionProgress
@@ -313,7 +313,7 @@ class Timeline:
         if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
         if phase == "retrying":
-            bar.failures.append(FailedTry(event.at, _error_text(data)[: _limits.ERROR_CHARACTERS]))
+            bar.failures.append(FailedTry(event.at, _error_text(data)[: limits.ERROR_CHARACTERS]))
             bar.tries += 1
         if event.type in _END_EVENTS:
             bar.ended_at, bar.last_try_at = event.at, started_at

@@ -10,8 +10,8 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from osprotocol._clock import monotonic_s
-from osprotocol._invisible import escape_invisible
+from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._values.redaction import MASK, redact_text
 from osprotocol.errors import CorruptDatabaseError, EngineClosedError, EngineError, OSProtocolError
 

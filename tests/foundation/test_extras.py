@@ -11,10 +11,10 @@ from types import ModuleType
 
 import pytest
 
-from osprotocol._extras import MODULES_BY_EXTRA, require_extra
+from osprotocol._foundation.extras import MODULES_BY_EXTRA, require_extra
 from osprotocol.errors import MissingExtraError
 
-PROJECT = tomllib.loads(Path(__file__).parent.with_name("pyproject.toml").read_text(encoding="utf-8"))["project"]
+PROJECT = tomllib.loads(Path(__file__).parents[1].with_name("pyproject.toml").read_text(encoding="utf-8"))["project"]
 
 _MODULES = {"openai_agents": "agents", "opentelemetry_api": "opentelemetry", "pydantic_ai_slim": "pydantic_ai"}
 """What a requirement installs, where that has another name."""

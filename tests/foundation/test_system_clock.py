@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from osprotocol._clock import US_PER_S, SystemClock
+from osprotocol._foundation.clock import US_PER_S, SystemClock
 
 _DUE = 1_000 * US_PER_S
 

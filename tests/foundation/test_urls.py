@@ -11,10 +11,10 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict
 from sqlalchemy import URL, make_url
 
+from osprotocol._foundation.urls import is_postgres, path_of, text_of
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import Queries
-from osprotocol._urls import is_postgres, path_of, text_of
 from osprotocol.cli import main
 from osprotocol.connect import _warn_of_root, connect, shown_url
 from osprotocol.errors import InvalidOptionError, OSProtocolError, StoreError

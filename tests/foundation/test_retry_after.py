@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from osprotocol._clock import US_PER_S
-from osprotocol._retry_after import retry_after_us
+from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.retry_after import retry_after_us
 
 NOW = 784_111_777 * US_PER_S  # Sun, 06 Nov 1994 08:49:37 GMT
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from osprotocol import _error_log
-from osprotocol._error_log import ErrorLog
+from osprotocol._tracing import error_log
+from osprotocol._tracing.error_log import ErrorLog
 
 
 def fail(errors: ErrorLog, error: Exception, problem: str = "cannot work") -> None:
@@ -28,7 +28,7 @@ def test_each_cause_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
 
 def test_a_cause_is_logged_again_only_after_it_was_gone(caplog, monkeypatch) -> None:
     errors = ErrorLog()
-    monkeypatch.setattr(_error_log, "monotonic_s", iter([0, 500, 1_000, 2_000]).__next__)
+    monkeypatch.setattr(error_log, "monotonic_s", iter([0, 500, 1_000, 2_000]).__next__)
     for expected in (1, 1, 1, 2):
         fail(errors, ValueError("down"))
         assert len(caplog.messages) == expected

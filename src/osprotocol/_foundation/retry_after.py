@@ -9,7 +9,7 @@ from datetime import UTC
 from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
-from osprotocol._clock import US_PER_S, from_datetime
+from osprotocol._foundation.clock import US_PER_S, from_datetime
 
 _MAX_WAIT_US: Final = 86_400 * US_PER_S
 _CAUSES: Final = 8

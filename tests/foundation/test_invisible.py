@@ -5,7 +5,7 @@ import unicodedata
 
 import pytest
 
-from osprotocol._invisible import escape_invisible, has_invisible, mark_invisible, strip_invisible
+from osprotocol._foundation.invisible import escape_invisible, has_invisible, mark_invisible, strip_invisible
 from osprotocol.cli import output
 
 # Default_Ignorable_Code_Point of Unicode 14, which `unicodedata` does not have.

@@ -1,4 +1,4 @@
-"""Run ids and deterministic randomness. The only place, with `_clock`, that reads the operating system's randomness."""
+"""Run ids and deterministic randomness. The only place, with `clock`, that reads the operating system's randomness."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import random
 import re
 from typing import TYPE_CHECKING
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidNameError, InvalidOptionError
 
 if TYPE_CHECKING:
@@ -115,7 +115,7 @@ def check_id(value: str, what: str = "run id") -> str:
     Raises:
         InvalidNameError: empty, too long, or with characters that no id has.
     """
-    return _check(value, what, _limits.ID_CHARACTERS, _ID_PATTERN, "lower-case letters, digits, '-' and '_'")
+    return _check(value, what, limits.ID_CHARACTERS, _ID_PATTERN, "lower-case letters, digits, '-' and '_'")
 
 
 def check_name(value: str, what: str) -> str:
@@ -124,7 +124,7 @@ def check_name(value: str, what: str) -> str:
     Raises:
         InvalidNameError: empty, too long, or with characters outside ASCII letters, digits and ``_ . : -``.
     """
-    return _check(value, what, _limits.NAME_CHARACTERS, _NAME_PATTERN, "ASCII letters, digits and _ . : -")
+    return _check(value, what, limits.NAME_CHARACTERS, _NAME_PATTERN, "ASCII letters, digits and _ . : -")
 
 
 def check_queue(name: str, option: str) -> str:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from osprotocol import _limits
+from osprotocol._foundation import limits
 from osprotocol.errors import InvalidOptionError
 
 _PART_BYTES = 1_048_576
@@ -57,7 +57,7 @@ def read_at_most(stream: BinaryIO, what: str, most_bytes: int) -> bytes:
     return b"".join(parts)
 
 
-def read_text_file(path: str | os.PathLike[str], what: str, most_bytes: int = _limits.VALUE_BYTES) -> str:
+def read_text_file(path: str | os.PathLike[str], what: str, most_bytes: int = limits.VALUE_BYTES) -> str:
     """Return the text of a file, with the line ends of any system as line feeds. `what` is the option that names it.
 
     Raises:
