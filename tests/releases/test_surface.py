@@ -2,10 +2,14 @@
 
 import re
 from abc import ABC, abstractmethod
+from dataclasses import fields
 from functools import cache
 
 import pytest
 
+from osprotocol import RunOptions
+from osprotocol._compat import NEWER_OPTIONS
+from osprotocol.protocol._camel import to_camel
 from tests.releases import describe, surface
 from tests.releases.catalog import RELEASES, ROOT
 
@@ -160,3 +164,9 @@ def test_a_missing_or_stricter_entry_is_a_break(part, name, details):
     old = surface.recorded(RELEASES[-1], part)
     new = {key: value for key, value in (old | {name: details}).items() if value is not None}
     assert surface.breaks(old, new).keys() == {name}
+
+
+def test_every_run_option_that_release_0_2_lacks_is_listed_as_newer():
+    released = surface.recorded("762eaf45", "python")
+    newer = [one.name for one in fields(RunOptions) if f"osprotocol.protocol.run:RunOptions.{one.name}" not in released]
+    assert {name: to_camel(name) for name in newer} == NEWER_OPTIONS

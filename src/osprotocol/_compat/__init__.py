@@ -33,6 +33,8 @@ Today = Callable[..., Any]
 MISSING: Any = object()
 RETRY_DEFAULTS: Mapping[str, Any] = {"backoff": "none", "max_delay_ms": None, "jitter": 0.0}
 """The defaults of `Retry` in 376b92e, where today's differ."""
+NEWER_OPTIONS: Mapping[str, str] = {"inherited_labels": "inheritedLabels", "queue": "queue", "expires": "expires"}
+"""The fields of `RunOptions` that release 0.2.0 rejects, with their names in JSON."""
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _IMPORTING = "<frozen importlib._bootstrap"
 

@@ -6,6 +6,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import NamedTuple
 
+from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._foundation.clock import US_PER_MS, from_datetime
 from osprotocol._foundation.ids import derived_id
 from osprotocol._lifecycle.ticks import Rule
@@ -97,7 +98,7 @@ class Schedule(NamedTuple):
     @property
     def row(self) -> Schedule:
         """As it is written. Queries remove the mark again."""
-        is_newer = decode_or(self.options, dict, {}).keys() & {"queue", "expires", "inheritedLabels"}
+        is_newer = decode_or(self.options, dict, {}).keys() & NEWER_OPTIONS.values()
         return self._replace(workflow=self.workflow + NEWER) if is_newer else self
 
     def settled(self, now: int) -> Schedule:

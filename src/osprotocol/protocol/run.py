@@ -91,7 +91,7 @@ else:
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
-_NEWER = ("by", "inheritedLabels", "queue", "expires")
+_NEWER = ("by", *_compat.NEWER_OPTIONS.values())  # 0.1 also rejects `by`
 _NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
 FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CANCELLED))
 

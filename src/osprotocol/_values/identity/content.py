@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
+from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._foundation import limits
 from osprotocol._values.identity import array_content
 from osprotocol._values.identity.array_cells import cells_in, without_unit, zone_of
@@ -25,7 +26,7 @@ Path: TypeAlias = "tuple[Path, str | int] | None"
 
 _LIVE = "<live>"
 NEWER_FIELDS: dict[tuple[str, str], tuple[str, ...]] = {
-    ("osprotocol.protocol.run", "RunOptions"): ("inherited_labels", "queue", "expires"),
+    ("osprotocol.protocol.run", "RunOptions"): tuple(NEWER_OPTIONS),
     ("osprotocol.protocol.snapshot", "RunSnapshot"): ("queue", "retrying", "excerpt"),
 }
 """What our own records have gained since release 0.2.0. Unless it is set, their digests stay as they were."""
