@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
@@ -27,8 +27,6 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.approval import Channel
 from osprotocol.protocol.request import Request
-
-T = TypeVar("T")
 
 
 class Prompt:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import logging
 import os
 import re
@@ -60,7 +59,6 @@ CANCELLED = (errors.QueryCanceled, errors.LockNotAvailable)
 _STANDBY_WAIT = "SyncRepWaitForLSN"
 """The server's function that warns of a cancelled wait. The warning has no code, and its text is translated."""
 _ONLY_READS = "the server is read-only; connect to the primary server"
-_numbers = itertools.count(1)
 _log = logging.getLogger("osprotocol")
 _ADVICE = (
     ("read-only", "only standby servers answer; connect to the primary server, or wait until there is one"),
@@ -95,7 +93,6 @@ class Connection:
         url: another one of the same database.
 
     Attributes:
-        number: higher than that of any that this process opened before.
         server: tells one server from another, and from itself before it was started again.
         backend: the server's process for it.
         is_pooled: a pooler is in between: the next statement may be another session's.
@@ -105,7 +102,6 @@ class Connection:
 
     def __init__(self, address: Address, queries: Queries, *, url: str | None = None) -> None:
         self.shown = address.shown
-        self.number = next(_numbers)
         self.asked_at = inf
         self.is_pooled = True  # until the server says otherwise
         self._queries = queries

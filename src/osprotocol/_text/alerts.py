@@ -77,8 +77,8 @@ class Alerts:
         on_wait: for tests: called with each run that is awaited without a timeout, and the future that ends the wait.
     """
 
-    def __init__(self, command: str = "osp") -> None:
-        self.command = command
+    def __init__(self) -> None:
+        self.command = "osp"
         self.is_silent = False
         self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
         self._series: dict[_Kind, _Series] = {}
