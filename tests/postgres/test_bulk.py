@@ -125,7 +125,7 @@ async def test_a_batch_that_keeps_conflicting_shrinks_and_keeps_its_order(databa
         after = store.after
 
         def conflict_if_large(transaction):
-            if len(transaction.touched) > 20:
+            if len(list(transaction.altered)) > 20:
                 raise OutdatedError()
             after(transaction)
 

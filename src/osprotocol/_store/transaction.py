@@ -609,11 +609,6 @@ class Transaction(ABC):
         keys = {key: None for line in lines for key in self._keys_by_queue.get(line, ())}
         return [self._runs[key] for key in keys if key in self._runs]
 
-    @property
-    def touched(self) -> list[int]:
-        """The keys of the runs that the transaction has changed so far."""
-        return list(self._runs)
-
     def has_rows(self) -> bool:
         """Return whether there is anything to write."""
         return bool(self._rows or self._logs or self._audit)
