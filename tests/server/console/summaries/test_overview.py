@@ -10,9 +10,7 @@ import pytest
 
 from osprotocol import Context, TerminalError, workflow
 from osprotocol._text.format import share
-from osprotocol.protocol.events import WorkerInfo
-from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
-from osprotocol.server.console.summaries.overview import Overview, orphans_of, sentences
+from osprotocol.server.console.summaries.overview import Overview, sentences
 from tests.server.console.pages.test_run_page import opened, press, text_of
 from tests.server.console.reading import form_in
 from tests.server.security.world import world
@@ -71,22 +69,6 @@ def test_what_needs_somebody_is_said_first(overview: Overview, said: tuple[str, 
     """In one sentence each."""
     assert sentences(overview, NOW) == said
     assert overview.is_down is said[0].startswith("No ")
-
-
-def test_runs_without_a_worker_are_those_that_could_continue() -> None:
-    """What waits for people needs no worker yet."""
-
-    def of(name: str, **runs: int) -> WorkflowStatistics:
-        return WorkflowStatistics(workflow=name, runs={status.replace("_", "-"): n for status, n in runs.items()})
-
-    counted = (
-        of("known", pending=3),
-        of("lost", pending=1, in_progress=2),
-        of("asks", awaiting=4),
-        of("old", failed=5),
-    )
-    worker = WorkerInfo(id="w", name="w", status="alive", started_at=NOW, seen_at=NOW, workflows=("known",))
-    assert orphans_of(Statistics(at=NOW, runs={}, workflows=counted), [worker]) == {"lost": 3}
 
 
 @pytest.mark.parametrize(

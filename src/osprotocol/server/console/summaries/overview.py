@@ -9,9 +9,7 @@ from datetime import datetime
 from osprotocol._text.format import count, duration, listed, rough
 from osprotocol.protocol._queues import QueueHealth, pauses_in
 from osprotocol.protocol.events import WorkerInfo
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import ScheduleInfo
-from osprotocol.protocol.statistics import Statistics
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,16 +60,6 @@ class Overview:
         """Whether something prevents runs from starting or continuing."""
         is_blocked = bool(self.orphans or self.deadlocks or self.unhealthy)
         return not self.workers or is_blocked or any(one.problem for one in self.schedules)
-
-
-def orphans_of(statistics: Statistics, workers: Iterable[WorkerInfo]) -> dict[str, int]:
-    """Count the runs whose workflow no live worker has. Unused; earlier releases have this name."""
-    served = {name for worker in workers for name in worker.workflows}
-    waiting = {
-        one.workflow: one.runs.get(RunStatus.PENDING, 0) + one.runs.get(RunStatus.IN_PROGRESS, 0)
-        for one in statistics.workflows
-    }
-    return {name: runs for name, runs in waiting.items() if runs and name not in served}
 
 
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
