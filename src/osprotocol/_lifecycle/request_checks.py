@@ -112,11 +112,8 @@ def eligibility_fields(config: ApprovalConfig) -> dict[str, Any]:
 
 def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
     """Return the eligibility rules other than the approvers, as replay compares them; empty if there are none."""
-    rules = {
-        name: value
-        for name, value in eligibility_fields(config).items()
-        if name not in ("approvers", "remind_ms") and value
-    }
+    names = ("four_eyes", "not_by", "escalate_ms", "escalate_to")
+    rules = {name: value for name in names if (value := getattr(config, name))}
     return (rules,) if rules else ()
 
 

@@ -59,9 +59,10 @@ class SqliteReader(Reader):
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query, or of SQL that a list view built."""
-        with self.reading() as reader:
+        self._check()
+        with translated(self.path), self._reads():  # as `reading`, in six fewer calls
             try:
-                return reader.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
+                return self.reader.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
             except UnicodeEncodeError:
                 return []  # no row can contain a lone surrogate
 
