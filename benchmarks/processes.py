@@ -17,7 +17,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent))
 from suite.places import DATA
 
 from osprotocol import Context, Workflow, connect, step, workflow
-from osprotocol._runtime.core.process_pool import count_cores
+from osprotocol._runtime.core.pools.process_pool import count_cores
 
 ROUNDS = 5
 ITEMS = 16

@@ -2,22 +2,23 @@
 
 import pytest
 
-from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.claim import Claim
+from osprotocol._runtime.core.residence import Residence
 
 
 def keep_all_warm(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Returns a list that gets the id of a run whenever its copy is used."""
-    park, reclaim, reclaimed = Attempt.park, Attempt.reclaim, list[str]()
+    park, reclaim, reclaimed = Residence.park, Claim.renew, list[str]()
 
-    def park_once_asked(attempt):
-        if not attempt.pending_lookups:  # as after the linger time, its questions are stored
-            park(attempt)
+    def park_once_asked(residence):
+        if not residence.scheduler.pending_lookups:  # as after the linger time, its questions are stored
+            park(residence)
 
-    def note(attempt, state):
+    def note(claim, state):
         reclaimed.append(state.id)
-        reclaim(attempt, state)
+        reclaim(claim, state)
 
-    monkeypatch.setattr(Attempt, "park", park_once_asked)
-    monkeypatch.setattr(Attempt, "reclaim", note)
+    monkeypatch.setattr(Residence, "park", park_once_asked)
+    monkeypatch.setattr(Claim, "renew", note)
     monkeypatch.setattr("osprotocol._engine.worker.warm_runs._is_worth_keeping", lambda attempt: True)
     return reclaimed

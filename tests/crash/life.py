@@ -142,7 +142,7 @@ class Life:
             engine.writer.is_idle
             and not engine.worker.tasks.pending
             and not engine.callbacks._runners
-            and all(attempt.is_idle or attempt.unwinding for attempt in engine.worker.attempts.values())
+            and all(attempt.residence.is_idle or attempt.claim.is_over for attempt in engine.worker.attempts.values())
         )
 
     async def settle(self) -> bool:
@@ -175,7 +175,7 @@ class Life:
             return
         self._silence(engine)
         for attempt in list(engine.worker.attempts.values()):
-            attempt.fence()
+            attempt.residence.fence()
         await _end(asyncio.all_tasks() - self._others)
         await engine.readers.close()
         writer = engine.writer

@@ -15,7 +15,7 @@ from osprotocol._blocking.background import close_clients
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._runtime.core import driver
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.errors import BlockingCallError, StepFailedError, StepTimedOutError
 from tests.patience import PATIENCE_S
 from tests.postgres.conftest import server  # noqa: F401 - a fixture

@@ -14,9 +14,9 @@ from osprotocol._engine.listeners import Listeners
 from osprotocol._engine.worker import alerts, membership, timers, versions
 from osprotocol._engine.worker import worker as workers
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core import running_steps
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.parts import LiveParts
+from osprotocol._runtime.core.pools import running_steps
+from osprotocol._runtime.core.pools.parts import LiveParts
 from osprotocol._sqlite import store as sqlite_store
 from osprotocol._sqlite.transaction import SqliteTransaction
 from osprotocol._store import change_feed
@@ -108,7 +108,7 @@ async def test_a_change_reaches_the_other_attempts(faults: Faults) -> None:
     async with testing.connect(autojump=False) as client:
         bad, good = await waits.start(), await waits.start()
         await client.clock.settle()
-        faults.inject(Attempt, "on_change", lambda attempt, _: attempt.id == bad.id)
+        faults.inject(Attempt, "on_change", lambda attempt, _: attempt.claim.id == bad.id)
         await client.send("word", "hi", key="k")
         assert (await good.result, faults.logged) == ("hi", 1)
 

@@ -23,7 +23,7 @@ from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.database import translated
 from osprotocol._sqlite.store import Store

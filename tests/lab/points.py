@@ -25,10 +25,11 @@ from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._runtime.core import child_outcomes
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.operations import children, steps
+from osprotocol._runtime.operations import child_outcomes, children, steps
 from osprotocol._runtime.replay import Replay
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
@@ -69,7 +70,7 @@ CALLS = (
     Call("an attempt has ended", Worker, "attempt_ended"),
     # Effects and records
     Call("a step executes", steps, "_try"),
-    Call("a record is queued", WriteBuffer, "record"),
+    Call("a record is queued", Journal, "record"),
     Call("a command is queued", WriteBuffer, "send"),
     Call("a retry of a step is judged", steps, "_tries_again"),
     Call("a child is started", children, "_start"),
@@ -83,7 +84,7 @@ CALLS = (
     Call("what is due is done", DueTimers, "_do_due"),
     Call("a timeout is judged", Completer, "judge_timeout"),
     Call("a cancel is judged", Completer, "judge_cancel"),
-    Call("a run leaves memory", Attempt, "leave"),
+    Call("a run leaves memory", Residence, "_unwind"),
     Call("an answer is handed out", Replay, "note_answer"),
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),

@@ -95,7 +95,7 @@ def work(case: Case, database: str, history: History) -> History:
         is_down=lambda: not history.is_retried,
         recover=shift.recover,
         isolates=True,
-        run_of=lambda ctx: ctx._attempt.id,  # reading ctx.id would make a retry doubt its calls
+        run_of=lambda ctx: ctx._attempt.claim.id,  # reading ctx.id would make a retry doubt its calls
         replied=lambda run, name, reply: history.replies.update({name: (run, reply)}),
         names={"step": step, "task": task, "workflow": workflow, "Context": Context},
     )

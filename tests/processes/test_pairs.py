@@ -14,7 +14,7 @@ from sqlalchemy import create_engine
 from sqlalchemy.orm import sessionmaker
 
 from osprotocol import Limit, connect
-from osprotocol._runtime.core import threads
+from osprotocol._runtime.core.pools import threads
 from tests.patience import PATIENCE_S
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import new_schema

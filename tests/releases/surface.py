@@ -10,7 +10,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from osprotocol import Context, CurrentStep
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.operations.context import EmbeddedContext
 from tests.releases import describe
 from tests.releases.catalog import RECORDED, environment_of

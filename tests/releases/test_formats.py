@@ -34,14 +34,14 @@ async def opened(url, **settings):
 @workflow
 async def requiring(ctx: Context, format: int, then: str):
     attempt = ctx._attempt
-    if attempt.state.origin is None:
+    if attempt.claim.state.origin is None:
         for _ in range(2):
             attempt.out.require_format(format)
     if then == "ask":
         await ctx.wait_for_approval("Continue?")
     elif then == "continue":
         await ctx.continue_with(FIRST_FORMAT, "end")
-    elif then == "fail" and attempt.state.origin is None:
+    elif then == "fail" and attempt.claim.state.origin is None:
         raise ValueError("the first run fails")
     return await ctx.step(read_format, ctx.id)
 
@@ -115,7 +115,7 @@ async def objectable(ctx: Context):
 @workflow
 async def objectable_in_a_child(ctx: Context):
     await ctx.run(objectable)
-    await ctx.step(read_format, ctx._attempt.state.seed)
+    await ctx.step(read_format, ctx._attempt.claim.state.seed)
 
 
 @pytest.mark.parametrize("is_approved", [True, False])

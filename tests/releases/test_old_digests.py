@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from osprotocol import Context, RunSnapshot, testing, workflow
-from osprotocol._runtime.arguments import Arguments
+from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.compat.old_digests import arguments_digest
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, SecretStr
 
-from osprotocol._runtime.arguments import Arguments, named, shown
+from osprotocol._runtime.calls.arguments import Arguments, named, shown
 
 
 class Item(BaseModel):

@@ -49,10 +49,14 @@ async def order(ctx: Context) -> None:
 
 
 INTERRUPTIONS = {
-    "pause": lambda attempt: attempt.worker.writer.put_quietly(lambda one: one.apply(attempt.key, c.Pause("ann"))),
-    "cancel": lambda attempt: attempt.worker.writer.put_quietly(lambda one: one.apply(attempt.key, c.Cancel("ann"))),
-    "stop": lambda attempt: attempt.loop.call_soon(attempt.worker.park_runs),
-    "stop without grace": lambda attempt: attempt.loop.call_soon(attempt.park_now),
+    "pause": lambda attempt: attempt.worker.writer.put_quietly(
+        lambda one: one.apply(attempt.claim.key, c.Pause("ann"))
+    ),
+    "cancel": lambda attempt: attempt.worker.writer.put_quietly(
+        lambda one: one.apply(attempt.claim.key, c.Cancel("ann"))
+    ),
+    "stop": lambda attempt: attempt.worker.loop.call_soon(attempt.worker.park_runs),
+    "stop without grace": lambda attempt: attempt.worker.loop.call_soon(attempt.residence.park_now),
 }
 
 

@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, PlainSerializer, SecretBytes, SecretStr, TypeAdapter
 
 from osprotocol._foundation import limits
-from osprotocol._runtime.arguments import arguments_digest
+from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import find_problem, path_of

@@ -21,7 +21,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr
 
 from osprotocol._foundation import limits
-from osprotocol._runtime.arguments import Arguments
+from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._values.identity.copies import Copier
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, kind_of
 from osprotocol._values.inspection.traversal import classes_in, is_too_deep
@@ -29,7 +29,7 @@ from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import OSProtocolError
 
 _SEEDS = range(150)
-_MODULES = ("_runtime.arguments", "_values.inspection.columns", "_values.inspection.traversal")
+_MODULES = ("_runtime.calls.arguments", "_values.inspection.columns", "_values.inspection.traversal")
 _MODULES += ("_values.identity.content", "_values.identity.bulk_content", "_values.identity.copies")
 _MODULES += ("_values.serialization.roundtrip",)
 

@@ -16,7 +16,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, PrivateAttr, SecretStr
 
 from osprotocol import Context, Execution, step, testing, workflow
-from osprotocol._runtime.operations.children import old_child_digest
+from osprotocol._runtime.calls.run_inputs import old_child_digest
 from osprotocol._values.redaction import MASK, redact
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError, RunFailedError, WorkflowDefinitionError

@@ -17,7 +17,7 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol import current_step, step, testing, workflow
-from osprotocol._runtime.operations.children import child_digest
+from osprotocol._runtime.calls.run_inputs import child_digest
 from osprotocol.errors import StepFailedError
 
 WORLD = SimpleNamespace()

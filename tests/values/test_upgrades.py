@@ -15,7 +15,8 @@ import pytest
 
 from osprotocol import testing
 from osprotocol._definition.lambdas import lambdas_in
-from osprotocol._runtime.arguments import MARK, Arguments
+from osprotocol._runtime.calls.arguments import Arguments
+from osprotocol._runtime.records import MARK
 from osprotocol._values.tagged.data import class_named
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history

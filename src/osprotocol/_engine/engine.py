@@ -384,7 +384,7 @@ class EmbeddedEngine:
         request_id, who = getattr(command, "request_id", None), acting.get()
         rejections: list[Exception] = []
         if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
-            self.writer.has_large = True
+            self.writer.expect_large()
 
         def do(transaction: Transaction) -> tuple[RunState, Any]:
             keyed_command = command

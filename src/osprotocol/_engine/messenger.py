@@ -81,7 +81,7 @@ class Messenger:
         self.check_open()
         if is_large(message.value):
             message = message._replace(value=placeholder_for(message.value.encode()))
-            self.writer.has_large = True
+            self.writer.expect_large()
         result, outcome = await self.writer.execute(
             lambda one: (send(one, message, by, who), message_scope.forget_old(one)), force_sync=True
         )

@@ -13,23 +13,20 @@ from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._values.json import decode_or
 
-Hold = Literal["expiry", "pause", "request", "timeout", "shutdown", "queue"]
+Hold = Literal["expiry", "pause", "request", "timeout", "queue"]
 STORED_HOLDS = ("pause", "request")
 """The holds that keep a run from being ready. They last until somebody acts on the run or on an ancestor."""
 RESTORED = "restored"
 """The reason of the attention request that holds a run in a restored backup."""
 
 
-def hold_on(
-    state: RunState, first_at: int | None = None, *, is_queue_paused: bool = False, is_stopping: bool = False
-) -> Hold | None:
+def hold_on(state: RunState, first_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
     """Return why nothing of a run may begin, or None if it may.
 
     Args:
         state: the run.
         first_at: when it would begin, if nothing of it has begun yet.
         is_queue_paused: its queue or workflow is paused, or that of an ancestor.
-        is_stopping: the worker that has it is shutting down.
     """
     if first_at is not None and state.expires_at is not None and state.expires_at <= first_at:
         return "expiry"
@@ -39,7 +36,7 @@ def hold_on(
         return "request"
     if state.timed_out and is_overdue(state):
         return "timeout"
-    return "shutdown" if is_stopping else "queue" if is_queue_paused else None
+    return "queue" if is_queue_paused else None
 
 
 def is_overdue(state: RunState) -> bool:

@@ -8,10 +8,13 @@ from typing import Any, Literal, NamedTuple
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import START_STEP, Event
-from osprotocol._runtime.arguments import MARK, WHOLE
 from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError
 
+WHOLE = 16
+"""So many characters of a digest are of all arguments."""
+MARK = "~"
+"""Ends the digests of a step's arguments, and begins those of its `Identity`. No release up to 62416b8 wrote it."""
 _PROMPT_CHARACTERS = 80
 _CALLS = ("step", "child")
 """Kinds of records that are reusable at any position."""
@@ -57,6 +60,14 @@ class Recorded:
     def marked_digest(self) -> str | None:
         """Its digest as a record has it."""
         return self.digest and self.digest + self.marks
+
+    def add_marks(self, marks: str) -> None:
+        """Let the record that reuses it carry further marks."""
+        self.marks += marks
+
+    def set_value(self, text: str) -> None:
+        """Replace the placeholder in its outcome with the loaded value."""
+        self.completed = self.last._replace(value=text)
 
     @property
     def last(self) -> Event:

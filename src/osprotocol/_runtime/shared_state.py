@@ -15,8 +15,8 @@ from functools import partial
 from types import SimpleNamespace, coroutine
 from typing import Any, NamedTuple
 
+from osprotocol._runtime.calls.describe import Scope
 from osprotocol._runtime.credentials import without_renewals
-from osprotocol._runtime.scope import Scope
 from osprotocol._values.identity.content import Content, TooLargeError, as_json
 from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.state.patches import PatchReader, PatchWriter, path_of
@@ -262,6 +262,10 @@ class SharedState:
             advice = "keep only data there, or make the object before the agent runs"
             raise self._fail(WorkflowDefinitionError(name, f"{problem}; {advice}"))
         self._warn(f"step {name!r} {problem}")
+
+    def enter(self) -> None:
+        """Add one to its `users`."""
+        self.users += 1
 
     def leave(self, step: str | None) -> None:
         """Remove one of its `users`. The step may have ended without a record."""

@@ -21,10 +21,9 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.core.accounting import stop_if_unclaimed
+from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, causes_of
-from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute
@@ -101,15 +100,24 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
         for_nobody().run(run.start, execute(run))
         problem = await run.result()
-    return ReplayResult(state.id, state.workflow, problem, run.difference, bool(run.replaced))
+    return ReplayResult(state.id, state.workflow, problem, run.difference, bool(run.matcher.replaced))
+
+
+class _DiscardingBuffer(WriteBuffer):
+    """A write buffer that discards everything."""
+
+    def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
+        pass
 
 
 class ReplayCheck(Attempt):
     """An attempt that unwinds where it would do something new."""
 
+    _buffer = _DiscardingBuffer
+
     def __init__(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
         super().__init__(worker, workflow, state, read_journal(events))
-        self.out = _DiscardingBuffer(self)
+        self.gate.hold("check")
         self.difference: Difference | None = None
         self._problem: str | None = None
         self._ended = asyncio.Event()
@@ -121,27 +129,19 @@ class ReplayCheck(Attempt):
                 await self._ended.wait()
         except TimeoutError:
             how = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
-            if not stop_if_unclaimed(self, f"it {how}"):
-                self.leave(None)
+            if not self.stop_if_unclaimed(f"it {how}"):
+                self.residence.leave(None)
                 return f"Its code {how}"
         return self._problem
 
-    def _is_gated(self, branch: Branch) -> bool:
-        """Return True: nothing new starts, whichever operation the branch calls."""
-        return True
-
     def pump(self) -> None:
         """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
-        if self.runnable or self.unwinding or self.spreading_cancels:
+        if self.scheduler.runnable or self.claim.is_over or "spreading" in self.gate.holds:
             return
         if not self.replay.is_over or self.replay.unclaimed:
             self._replay_next()
-        elif all(branch.wait is not None for branch in self.branches.values()):
-            self.leave(None)
-
-    def is_new(self, branch: Branch | None) -> bool:
-        """Return False, so that no logs or progress are emitted."""
-        return False
+        elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
+            self.residence.leave(None)
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """Return no versions: a copy has no workers."""
@@ -150,28 +150,21 @@ class ReplayCheck(Attempt):
     def stop_for_mismatch(self, difference: Difference) -> None:
         self.difference = difference
         self._problem = difference.text
-        self.leave(None)
+        self.residence.leave(None)
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
-        if not self.unwinding:
-            self.unwinding = True
+        if not self.claim.is_over:
+            self.claim.move("end")
             self._judge(error)
         self._ended.set()
 
     def _judge(self, error: BaseException | None) -> None:
-        error = self.verdict(error)
+        error = self.diagnostics.verdict(error)
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         how = "it returned" if error is None else f"it raised {summary_of(error)}"
-        if self.cancel_delivered or stop_if_unclaimed(self, how):
+        if self.cancellation.is_delivered or self.stop_if_unclaimed(how):
             return
         if error is not None and not causes_of(error):
             # Not for a failure in the journal: such a run fails with the old code as well.
             self._problem = f"It would fail: {how}"
-
-
-class _DiscardingBuffer(WriteBuffer):
-    """A write buffer that discards everything."""
-
-    def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
-        pass

@@ -70,7 +70,6 @@ class Writer:
 
     Attributes:
         round: counts the batches that were sent. An operation that was queued in the current round is still waiting.
-        has_large: a queued operation has a large value. The code that queues it sets this in the same round.
         errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
 
     Args:
@@ -92,7 +91,7 @@ class Writer:
         self._idle: asyncio.Future[None] | None = None
         self.errors = ErrorLog()
         self.round = 0
-        self.has_large = False
+        self._has_large = False
 
     @property
     def is_idle(self) -> bool:
@@ -130,6 +129,10 @@ class Writer:
             self._loop.call_soon(self._schedule)
         else:
             self._schedule()
+
+    def expect_large(self) -> None:
+        """Commit this round off the event loop, because one of its operations has a large value or is slow."""
+        self._has_large = True
 
     def put_quietly(self, run: Callable[[Transaction], Any]) -> None:
         """Queue a function whose outcome nothing awaits. It is dropped if the writer has closed."""
@@ -171,8 +174,8 @@ class Writer:
         if not self._queue or self._in_flight:
             return  # the queue is sent when the batch in flight returns
         self.round += 1
-        if self.has_large:
-            self.has_large = False
+        if self._has_large:
+            self._has_large = False
             batch, self._queue = self._queue, []
             self._commit_on_thread(batch, self._store.commit)  # not timed: it is not typical
             return

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.schema import problems_of
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol.agents._hosted import workflow_context
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.consent import _EXPIRED, _REJECTED, Decision, _apply, ask

@@ -15,15 +15,15 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.retry_after import delay_us_of
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.call_sites import called
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.hosting import Hosted
-from osprotocol._runtime.core.numbering import subject_of_next
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.calls.describe import BLURRED, TOPIC
+from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.hosting.hosted import Hosted, hosting
+from osprotocol._runtime.hosting.lineage import is_hosted as is_hosted
+from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.marks import Subject, short_digest, subject_of
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
-from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import STOPPED_TURN
 from osprotocol._values.identity.content import Content
@@ -73,11 +73,6 @@ def settings_of(tools: Mapping[str, StepSettings], name: str) -> StepSettings:
     return tools.get(name, tools.get("*", StepSettings()))
 
 
-def is_hosted() -> bool:
-    """Whether code runs here that a workflow gave to ``ctx.host``, and that is no step."""
-    return hosting.get() is not None and isinstance(running.get(), OwnCode)
-
-
 def workflow_context() -> Context | None:
     """The context of the workflow that runs an agent here. None elsewhere and in steps: there, agents run as always.
 
@@ -107,7 +102,7 @@ def warn(text: str, *, in_steps: bool = False) -> None:
     """Add a warning to the log of the run whose workflow's own code runs here, or its step, unless the log has it."""
     attempt = executing_attempt.get()
     if attempt is not None and (in_steps or isinstance(running.get(), OwnCode)):
-        attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
+        attempt.claim.warn_once(text)
 
 
 @contextmanager
@@ -133,7 +128,7 @@ def exposing() -> Iterator[Callable[[], None]]:
     """Around a step whose parts may reach the code while it executes. It calls the function first, in any thread."""
     hosted = _hosted()
     assert hosted is not None
-    ended: asyncio.Future[None] = hosted.attempt.loop.create_future()
+    ended: asyncio.Future[None] = hosted.attempt.worker.loop.create_future()
     is_exposed = False
 
     def expose() -> None:
@@ -154,12 +149,16 @@ async def wait_for_exposed() -> None:
         await hosted.wait_for_exposed()
 
 
+class _FirstSeen(dict[int, tuple[Any, Any]]):
+    """By their ids, shared objects and what they held when an agent first received them in this pass."""
+
+
 def as_first_seen(shared: Any) -> Any:
     """A `context` or `deps` as part of what a call is about: without what tools have changed in it since."""
     attempt = executing_attempt.get()
     if attempt is None or kind_of(shared) == "atom":
         return shared
-    seen = attempt.replay.first_seen
+    seen = attempt.local(_FirstSeen)
     if id(shared) not in seen:
         portable, released = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
         topic = Topic(portable.timeless, released.timeless)
@@ -242,7 +241,7 @@ def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:
 def keeps_stopped_turn(name: str, call: object) -> bool:
     """Whether code that got a `CancelledError` makes this step. Releases up to 0.2.0 went on without it."""
     hosted = _hosted()
-    if hosted is None or hosted.attempt.unwinding:
+    if hosted is None or hosted.attempt.claim.is_over:
         return False
     if is_replaying() and not (is_recorded(name, call) or takes_new_path([name, call])):
         return False
@@ -274,10 +273,10 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
     return name_by_event[min(name_by_event)] if name_by_event else name
 
 
-def is_hosted_recorded(key: str | None, content: Any = None) -> bool:
+def is_hosted_recorded(key: str | None) -> bool:
     """Whether the journal has something of the `ctx.host` with this key that would begin now."""
     hosted = _hosted()
-    return hosted is not None and hosted.numbering.knows("ctx.host", (None, key), content)
+    return hosted is not None and hosted.numbering.knows("ctx.host", (None, key))
 
 
 def step_records(name: str, call: object, content: Any = None) -> list[Recorded]:

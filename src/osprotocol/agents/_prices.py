@@ -8,7 +8,7 @@ from decimal import Decimal
 from genai_prices import Usage, calc_price
 
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.context import CurrentStep
 
 
@@ -43,9 +43,7 @@ def spend(
         policy = parse_policy(step.run.state.policy)
         if policy.budget_usd is not None or policy.shares_budget:
             problem = f"no price is known for model {model!r}, so its requests do not count toward a budget in dollars"
-            step.run.worker.on_loop(
-                step.run.worker.warn_once, step.run, f"{problem}; upgrade genai-prices, or use Budget(tokens=...)"
-            )
+            step.run.warn_once(f"{problem}; upgrade genai-prices, or use Budget(tokens=...)")
     step.spend(usd=usd or 0, tokens=tokens)
 
 

@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol.context import CurrentStep
 from osprotocol.errors import InvalidValueError, LimitExceededError
 

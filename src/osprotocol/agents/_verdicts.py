@@ -12,10 +12,9 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from osprotocol._lifecycle.positions import after, group_of
-from osprotocol._runtime.arguments import Arguments
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.patches import take_own_patch
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.calls.describe import Arguments
+from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
@@ -114,8 +113,8 @@ class Verdict:
         self._is_inferred = False
         here, hosted = running.get(), hosting.get()
         self._attempt = attempt = executing_attempt.get()
-        self._branch = None if attempt is None else attempt.branch_here()
-        if attempt is None or attempt.unwinding or not isinstance(here, OwnCode) or not (self._branch or hosted):
+        self._branch = None if attempt is None else attempt.scheduler.branch_here()
+        if attempt is None or attempt.claim.is_over or not isinstance(here, OwnCode) or not (self._branch or hosted):
             self._attempt = None
             return
         if self._branch is not None:
@@ -190,7 +189,7 @@ class Verdict:
             self._stored |= {"ask": ask, "inferred": self._is_inferred}
         elif isinstance(rule, Deny):
             self._stored = {"tool": self.tool, "deny": rule.reason}
-        take_own_patch(attempt, *self._patch, encode(self._stored), critical=False)
+        attempt.journal.take_patch(*self._patch, encode(self._stored), critical=False)
 
 
 def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from django.utils import timezone
 import osprotocol
 from osprotocol._definition.queues import queue_name
 from osprotocol._foundation.clock import to_datetime
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
 from osprotocol.context import current_step
@@ -224,8 +224,8 @@ class _Call:
     """
 
     def __init__(self, args: list[Any], kwargs: dict[str, Any]) -> None:
-        attempt = cast(RunningStep, current_step()).run
-        state, self._clock = attempt.state, attempt.worker.clock
+        claim = cast(RunningStep, current_step()).run
+        state, self._clock = claim.state, claim.owner.clock
         task = _task_of(state.workflow, decode(state.labels))
         self._sender = type(task.get_backend())
         if state.epoch == 1:  # the first worker, which need not read what others did

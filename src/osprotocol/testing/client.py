@@ -14,6 +14,7 @@ from osprotocol import _compat
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.tasks import start_task
+from osprotocol._runtime.hosting.hosted import IdleChecks
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.engine import Engine
@@ -36,7 +37,8 @@ class _Activity:
         engine = self._engine
         parts = (engine.writer, engine.readers, engine.run_logs, self._people)
         attempts = engine.worker.attempts.values()
-        is_settled = not any(one.settle_timers or (one.runnable > 0 and not one.unwinding) for one in attempts)
+        is_running = any(one.scheduler.runnable > 0 and not one.claim.is_over for one in attempts)
+        is_settled = not is_running and not any(one.local(IdleChecks) for one in attempts)
         return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 
     @property
@@ -158,10 +160,10 @@ async def drop(engine: Any) -> None:
         if membership._handle is not None:
             membership._handle.cancel()
     attempts = [*engine.worker.attempts.values(), *engine.worker.warm]
-    tasks = [task for attempt in attempts for task in attempt.branches]
+    tasks = [task for attempt in attempts for task in attempt.scheduler.branches]
     engine.worker.warm.clear()
     for attempt in attempts:
-        attempt.fence()
+        attempt.residence.fence()
     spawned = [*engine.worker.tasks.pending, *engine.callbacks._runners.values()]
     for task in spawned:
         task.cancel()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, TypeAlias
 
-from osprotocol._runtime.arguments import arguments_digest
+from osprotocol._runtime.calls.describe import arguments_digest
 from osprotocol._values.inspection.kinds import kind_of, parts_of
 
 Leaves: TypeAlias = dict[str, str]

@@ -37,11 +37,11 @@ class _Replayed(Placed, ReplayCheck):
         self.ended_with: Leaves | None = None
 
     def pump(self) -> None:
-        if not (self.busy and self.replay.is_over):  # else hosted code is on its way to its end
+        if not (self.scheduler.busy and self.replay.is_over):  # else hosted code is on its way to its end
             super().pump()
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
-        if not self.unwinding:
+        if not self.claim.is_over:
             self.ended_with = outcome_of(error, result)
         super().has_ended(error, result)
 

@@ -18,7 +18,7 @@ from types import FrameType, ModuleType
 from typing import Any
 
 from osprotocol._foundation.packages import PYTHON
-from osprotocol._runtime.core.awaitables import hosting
+from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol.testing.places import OURS, is_written_by_user, owner_of
 from osprotocol.workflow import OwnCode, running
 

@@ -18,6 +18,7 @@ from osprotocol._foundation.clock import US_PER_S
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
+from osprotocol._runtime.hosting.hosted import IdleChecks
 from osprotocol._runtime.replay import COMPLETIONS
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._store.interface import CommitBatch
@@ -263,16 +264,17 @@ class Trial:
         engine = self.engine
         attempts = engine.worker.attempts.values()
         if self._is_frozen:
-            return not any(branch.step is not None for one in attempts for branch in one.branches.values())
+            return not any(branch.step is not None for one in attempts for branch in one.scheduler.branches.values())
         if (
             not (engine.writer.is_idle and engine.readers.is_idle)
             or engine.worker.tasks.pending
             or engine.callbacks._runners
         ):
             return False
-        is_foreign = any(branch.is_foreign for one in attempts for branch in one.branches.values())
+        is_foreign = any(branch.is_foreign for one in attempts for branch in one.scheduler.branches.values())
         return not is_foreign and not any(
-            one.runnable or one.busy or one.settle_timers or one.unwinding for one in attempts
+            one.scheduler.runnable or one.scheduler.busy or one.local(IdleChecks) or one.claim.is_over
+            for one in attempts
         )
 
     async def _settle(self) -> None:

@@ -9,12 +9,13 @@ from dataclasses import dataclass, field, replace
 from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from osprotocol._compat.attempt import add_old_members
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.mismatch import Difference
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.replay import Replay
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._values.inspection.annotations import parameters_of
@@ -24,7 +25,7 @@ from osprotocol.testing.variables import Variables
 from osprotocol.workflow import StepDefinition, Workflow, running
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.core.host import Host
+    from osprotocol._runtime.core.attempt import Host
 
 
 class Spot(NamedTuple):
@@ -123,7 +124,10 @@ class Placed(Attempt):
         """The line that asks for a position, or for the map or the hosted code that it is in."""
         while position and Spot(self.run, position) not in self.places:
             position = position.rpartition(".")[0]
-        return self.places.get(Spot(self.run, position)) or self.last_place or defined_at(self.workflow.function)
+        return self.places.get(Spot(self.run, position)) or self.last_place or defined_at(self.claim.workflow.function)
+
+
+add_old_members(Placed)
 
 
 class Watched(Placed):
@@ -140,7 +144,7 @@ class Watched(Placed):
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Name the run, whose journal has been read now."""
-        state, runs = self.state, self._notes.runs
+        state, runs = self.claim.state, self._notes.runs
         started_at = self._notes.starts.get(state.id, "")
         above = started_at if state.parent_id is None else f"{runs[state.parent_id]}/{state.position}"
         self.run = runs[state.id] = f"{above}@{self.replay.chapter}"
@@ -153,8 +157,9 @@ class Watched(Placed):
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Note how the code has ended, if it was not told to."""
-        if self._notes.variables is not None and not (self.unwinding or self.cancel_delivered or self.misuse):
-            self._notes.endings.append(Ending(self.workflow, self.state, outcome_of(error, result)))
+        was_told = self.claim.is_over or self.cancellation.is_delivered or self.diagnostics.error
+        if self._notes.variables is not None and not was_told:
+            self._notes.endings.append(Ending(self.claim.workflow, self.claim.state, outcome_of(error, result)))
         super().has_ended(error, result)
 
     def _intercept(self, definition: StepDefinition) -> StepDefinition:

@@ -9,7 +9,7 @@ from functools import partial
 from unittest.mock import patch
 
 from osprotocol import current_context
-from osprotocol._runtime.core import hosting
+from osprotocol._runtime.hosting import hosted as hosting
 from osprotocol.context import Context
 from osprotocol.errors import NoClientError, RunFailedError, StepFailedError, WrongTaskError
 from osprotocol.protocol.run import RunStatus

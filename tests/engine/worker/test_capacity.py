@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import Context, connect, step, task, workflow
 from osprotocol._engine.worker import capacity, jams, membership
-from osprotocol._runtime.core import threads
+from osprotocol._runtime.core.pools import threads
 from tests.processes.waiting import until, until_it
 from tests.runtime.processes import tasks
 

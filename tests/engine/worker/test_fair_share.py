@@ -57,7 +57,7 @@ async def workers(database, concurrencies, selected=None):
 
 
 def pages(found):
-    return [Counter(one.workflow.name for one in worker.attempts.values())["shared-page"] for worker in found]
+    return [Counter(one.claim.workflow.name for one in worker.attempts.values())["shared-page"] for worker in found]
 
 
 async def batch_of_a_client(database, clients):

@@ -12,8 +12,9 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol import Context, Timeout, step, testing, workflow
-from osprotocol._engine.worker import catch_up, journal_loader
+from osprotocol._engine.worker import journal_loader
 from osprotocol._foundation import limits
+from osprotocol._runtime.core import journal
 from osprotocol._runtime.core.cleanup import has_cleanup
 from osprotocol._store.reader import Reader
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
@@ -78,7 +79,7 @@ async def park(client):
     """As when the linger time is over."""
     await client.clock.settle()
     for attempt in list(client._engine.worker.attempts.values()):
-        attempt.park()
+        attempt.residence.park()
     await client.clock.settle()
 
 
@@ -94,7 +95,7 @@ async def parked_chat(client, turns=LONG, flow=chat):
 
 
 def kept(client):
-    return [attempt.id for attempt in client._engine.worker.warm]
+    return [attempt.claim.id for attempt in client._engine.worker.warm]
 
 
 async def calls_of(client, awaitable):
@@ -279,7 +280,8 @@ async def test_a_copy_is_dropped_if_the_journal_has_another_past():
     async with testing.connect(autojump=False) as client:
         execution = await parked_chat(client)
         [copy] = client._engine.worker.warm
-        copy.last = copy.last._replace(at=copy.last.at - 1)  # as after a failover that lost this commit
+        last = copy.journal.last
+        copy.journal.last = last._replace(at=last.at - 1)  # as after a failover that lost this commit
         await say(execution, "bye")
         assert await execution.result == ["x"] * LONG
         assert passes[execution.id] == 2
@@ -517,7 +519,7 @@ async def counting_rounds():
 @pytest.fixture
 def _slow_machine(monkeypatch):
     """Each operation of a replay takes longer than its slice."""
-    for module in ("attempt", "pacing"):
+    for module in ("journal", "pacing"):
         monkeypatch.setattr(f"osprotocol._runtime.core.{module}.SLICE_S", -1)
 
 
@@ -571,13 +573,13 @@ async def test_many_branches_are_replayed_in_several_rounds_and_in_their_first_o
 
 
 async def test_a_long_journal_is_read_in_several_rounds(monkeypatch):
-    read, read_journal = Counter(), catch_up.read_journal
+    read, read_journal = Counter(), journal.read_journal
     monkeypatch.setattr(journal_loader, "_PAGE", 20)
     async with counting_rounds() as now, testing.connect(autojump=False) as client:
         execution = await parked_chat(client)
         client._engine.worker.warm.clear()
         noting = lambda page, replay: read.update({now(): len(page)}) or read_journal(page, replay)  # noqa: E731
-        monkeypatch.setattr(catch_up, "read_journal", noting)
+        monkeypatch.setattr(journal, "read_journal", noting)
         await say(execution, "bye")
         assert await execution.result == ["x"] * LONG
     assert max(read.values()) == 20 < read.total()
@@ -590,7 +592,7 @@ async def test_a_cancel_while_the_journal_is_read_ends_the_run(is_graceful, monk
         execution, worker = await parked_chat(client), client._engine.worker
         worker.warm.clear()
         await say(execution, "more")
-        assert [attempt.root for attempt in worker.attempts.values()] == [None]
+        assert [attempt.scheduler.root for attempt in worker.attempts.values()] == [None]
         await execution.cancel(graceful=is_graceful)
         await client.clock.settle()
         assert (execution.status, worker.attempts, worker.claimer.free_slots) == ("cancelled", {}, 100)

@@ -17,7 +17,7 @@ BUGS = (
     Bug(
         "a call of a method is known without its object",
         "after a retry, one account is never paid and another one twice",
-        "_runtime/operations/surroundings.py",
+        "_runtime/calls/surroundings.py",
         'self._value(owner, (path, "self"), into, depth)',
         "pass",
         Cases("oracle", 3, 12),

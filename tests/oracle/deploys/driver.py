@@ -15,7 +15,7 @@ from unittest import mock
 
 from osprotocol import Cancel, Execution, step, task, workflow
 from osprotocol._foundation.ids import Ids
-from osprotocol._runtime.core import hosting
+from osprotocol._runtime.hosting import hosted as hosting
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
 from osprotocol.workflow import known_workflows
 from tests.crash.clock import START_US, ManualClock

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from osprotocol._runtime.core import threads
+from osprotocol._runtime.core.pools import threads
 
 
 @asynccontextmanager
@@ -49,7 +49,7 @@ async def test_each_call_with_a_timeout_has_a_thread_at_once():
     async with after_a_quick_call() as pool:
         ended, calls = threading.Event(), []
         for _ in range(20):
-            pool.is_next_urgent = True
+            pool.hurry_next()
             calls.append(pool.submit(ended.wait))
         with pool._lock:
             waiting = len(pool._jobs) - pool._waking

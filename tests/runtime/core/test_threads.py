@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import Context, RunStatus, step, testing, workflow
 from osprotocol._foundation import limits
-from osprotocol._runtime.core import threads
+from osprotocol._runtime.core.pools import threads
 from osprotocol.errors import RunFailedError
 from tests.patience import PATIENCE_S
 

@@ -5,8 +5,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
+from operator import attrgetter
 from typing import Any
 
+from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs import admission, overflow
@@ -37,6 +39,8 @@ from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.workflow import Workflow, running
 
+_newer = attrgetter(*NEWER_OPTIONS)
+_newer_defaults = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})  # a workflow's own queue is not stored with its runs
 _US = timedelta(microseconds=1)
 
 
@@ -65,7 +69,7 @@ class StartCommands:
         options, default = options or no_options(), workflow.options
         cancel, limit = options.cancel or default.cancel, options.limit or default.limit
         if len(data) > LARGE_BYTES:
-            self._writer.has_large = True
+            self._writer.expect_large()
         policy = policy_text(
             options.timeout or default.timeout,
             options.retry or default.retry,
@@ -102,9 +106,7 @@ class StartCommands:
             else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
             trace_context=context and under(context),
-            format=STABLE_REPLAY
-            if has_new_input or options.inherited_labels or default.inherited_labels
-            else FIRST_FORMAT,
+            format=STABLE_REPLAY if has_new_input or any(_newer(options) + _newer_defaults(default)) else FIRST_FORMAT,
         )
         expires, keep_ms = options.expires or default.expires, workflow._keep_ms
         if options.queue is None and expires is None and keep_ms is None:

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.parts import NUMBERS, LiveParts
+from osprotocol._runtime.core.pools.parts import NUMBERS, LiveParts
 from osprotocol._store.interface import Reader, Store
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.json import decode

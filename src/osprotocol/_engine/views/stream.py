@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from osprotocol._engine.views.events import shown_event
 from osprotocol._engine.views.parts import RunFollower
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.parts import NUMBERS
+from osprotocol._runtime.core.pools.parts import NUMBERS
 from osprotocol._store.interface import Reader
 from osprotocol._store.kept_parts import Segment, segments_in
 from osprotocol._store.transaction import event_of_row

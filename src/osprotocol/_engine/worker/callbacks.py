@@ -107,14 +107,14 @@ class Callbacks:
 
     def function_of(self, attempt: Attempt, option: str, name: str) -> Callable[..., Any] | None:
         """Return a function of a run's timeout, retry or cancel: that of its start, else that of its workflow."""
-        given, default = self._options_by_run.get(attempt.id), attempt.workflow.options
+        given, default = self._options_by_run.get(attempt.claim.id), attempt.claim.workflow.options
         return getattr(getattr(given, option, None), name, None) or getattr(getattr(default, option), name, None)
 
     async def should_retry(self, attempt: Attempt, function: Callable[..., Any] | None, error: Exception) -> bool:
         """Return the verdict of ``Retry.should_retry``: True if there is none, False if it raises."""
         if function is None:
             return True
-        return bool(await self.call_back(attempt.key, "should_retry", function, error, default=False))
+        return bool(await self.call_back(attempt.claim.key, "should_retry", function, error, default=False))
 
     async def call_back(
         self,
@@ -127,7 +127,7 @@ class Callbacks:
     ) -> Any:
         """Call a user's function, plain or async. If it raises, record an event and return `default`."""
         variables = self._tasks.detached_variables()
-        state = self._attempts[key].state if key in self._attempts else run
+        state = self._attempts[key].claim.state if key in self._attempts else run
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
             variables.run(callback_labels.set, state.labels)

@@ -6,10 +6,10 @@ from collections.abc import Callable
 from contextvars import Context
 from functools import partial
 
-from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.host import Host
-from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.core.attempt import Attempt, Host
+from osprotocol._runtime.core.branches import Wait
+from osprotocol._runtime.core.claim import Claim
+from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
 from osprotocol.workflow import known_workflows
 
@@ -51,9 +51,9 @@ class Capacity:
     def watch(self, concurrency: int) -> None:
         """Follow the worker's pools."""
         for name, slots in (("threads", self._host.threads.slots), ("processes", self._host.processes.slots)):
-            slots.on_wait = partial(self._on_wait, name, slots)
+            slots.watch(partial(self._on_wait, name, slots), self._on_step_end if slots.size < concurrency else None)
             if slots.size < concurrency:
-                self.scarce[name], slots.on_step_end = slots, self._on_step_end
+                self.scarce[name] = slots
 
     def fits(self, name: str, room: Room, *, books: bool = False) -> bool:
         """Return whether a run of a workflow can begin. `room` is empty at first. From any thread."""
@@ -83,19 +83,20 @@ class Capacity:
     def _held_by_workflows(self, slots: Slots) -> int:
         return sum(step.slots is slots and not step.run.workflow._pool for step in list(self._host.running.steps))
 
-    def _on_step_end(self, attempt: Attempt, started_at: int) -> None:
+    def _on_step_end(self, claim: Claim, started_at: int) -> None:
         """Expect a slow task at once, but quick ones only after several."""
-        if attempt.workflow._pool:
-            name, took_us = attempt.workflow.name, self._host.clock.now() - started_at
+        if claim.workflow._pool:
+            name, took_us = claim.workflow.name, self._host.clock.now() - started_at
             self._expected_us[name] = min(_AHEAD_US, max(took_us, self._expected_us.get(name, _AHEAD_US) * 7 // 8, 1))
-            slots = self.scarce.get(attempt.workflow._pool)
+            slots = self.scarce.get(claim.workflow._pool)
             if slots is not None and slots.size <= _FEW_SLOTS and not slots.free:
-                self._host.writer.has_large = True  # commit off the loop, where the next task is about to begin
+                self._host.writer.expect_large()  # commit off the loop, where the next task is about to begin
         else:
             self._on_room()
 
     def _on_wait(self, name: str, slots: Slots) -> None:
-        self.scarce[name], slots.on_step_end = slots, self._on_step_end
+        self.scarce[name] = slots
+        slots.watch(slots.on_wait, self._on_step_end)
         self._check_later()
 
     def _check_later(self) -> None:
@@ -110,18 +111,18 @@ class Capacity:
         seen, self._seen = self._seen, set()
         for slots in self.scarce.values():
             staying, has_only_tasks = set[str](), not self._held_by_workflows(slots)
-            for attempt, waits in slots.waits_by_run().items():
+            for claim, waits in slots.waits_by_run().items():
                 self._seen.add(waits[0])
-                name, pool = attempt.workflow.name, attempt.workflow._pool
+                attempt, name, pool = self._host.attempts[claim.key], claim.workflow.name, claim.workflow._pool
                 if waits[0] not in seen:
                     continue
                 if pool:
                     self._expected_us.clear()
-                if attempt.busy == len(waits) and self._is_in_the_way(attempt):
+                if attempt.scheduler.busy == len(waits) and self._is_in_the_way(attempt):
                     if not pool:
                         self.crowded[name] = slots
                     if (name in staying or (pool and has_only_tasks)) and _can_move(attempt):
-                        attempt.park_now(keeps_place=True)
+                        attempt.residence.park_now(keeps_place=True)
                     staying.add(name)
         if self._seen or self.crowded:
             self._check_later()
@@ -130,8 +131,7 @@ class Capacity:
 
 def _can_move(attempt: Attempt) -> bool:
     """Return whether a run that waits for a slot does nothing else, and is quick to replay."""
-    state = attempt.state
-    is_ending = attempt.judging or attempt.timing_out or state.cancel != "none"
-    is_active = attempt.runnable or attempt.pending_lookups or attempt.waits or attempt.draining
-    has_own_tasks = any(one.hosted or one.is_foreign for one in attempt.branches.values())
+    state, scheduler, is_ending = attempt.claim.state, attempt.scheduler, attempt.residence.is_ending
+    is_active = scheduler.runnable or scheduler.pending_lookups or scheduler.waits
+    has_own_tasks = any(one.hosted or one.is_foreign for one in attempt.scheduler.branches.values())
     return not (is_ending or is_active or has_own_tasks) and state.event - state.chapter < SHORT_JOURNAL_EVENTS

@@ -19,8 +19,7 @@ from osprotocol._lifecycle.decide import decide, poison_request
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.holds import Hold, hold_on
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.host import Host
+from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected
 from osprotocol._store.interface import CommitBatch, Store
@@ -131,7 +130,7 @@ class Claimer:
             self._search_again()
 
     def _is_in_the_way(self, attempt: Attempt) -> bool:
-        return self.free_slots <= 0 or (attempt.state.queue or attempt.state.workflow) in self._share.costs
+        return self.free_slots <= 0 or (attempt.claim.state.queue or attempt.claim.state.workflow) in self._share.costs
 
     @property
     def _is_drained(self) -> bool:

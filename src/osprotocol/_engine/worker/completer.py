@@ -16,11 +16,8 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.transition import timeout_at
-from osprotocol._runtime.core import stragglers
-from osprotocol._runtime.core.accounting import stop_if_unclaimed
-from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
-from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
@@ -29,13 +26,7 @@ from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES, placeholder_for
-from osprotocol.errors import (
-    ApprovalRejectedError,
-    OSProtocolError,
-    RunTimedOutError,
-    StoreError,
-)
+from osprotocol.errors import ApprovalRejectedError, OSProtocolError, RunTimedOutError, StoreError
 from osprotocol.protocol.retry import RetryLater
 
 _MOST_CAUSES = 100
@@ -58,38 +49,34 @@ class Completer:
 
     def end_with_result(self, attempt: Attempt, result: Any) -> None:
         """End an attempt whose code returned."""
-        if attempt.cancel_delivered:
-            self._finish(attempt, c.EndCancelled(attempt.epoch))
+        if attempt.cancellation.is_delivered:
+            self._finish(attempt, c.EndCancelled(attempt.claim.epoch))
             return
-        if stop_if_unclaimed(attempt, "it returned"):
+        if attempt.replay.recorded and attempt.stop_if_unclaimed("it returned"):
             return
         try:
-            data = attempt.workflow.output.dump(result, partial(report_losses, attempt))[0]
+            data = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))[0]
         except OSProtocolError as invalid:
             self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
-        if len(data) > LARGE_BYTES:
-            self._host.writer.has_large = True
-            self._finish(attempt, c.Complete(attempt.epoch, placeholder_for(data)))
-        else:
-            self._finish(attempt, c.Complete(attempt.epoch, data.decode()))
+        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.out.storable(data)))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
         """End an attempt whose code raised."""
         command: c.Command
         if isinstance(error, Unwind):
             return  # the store failed, or the run is no longer ours
-        if attempt.cancel_delivered:
+        if attempt.cancellation.is_delivered:
             if isinstance(error, Exception):
                 self._log_error(attempt, "the cleanup after the cancel", error)
-            command = c.EndCancelled(attempt.epoch)
-        elif stop_if_unclaimed(attempt, f"it raised {summary_of(error)}"):
+            command = c.EndCancelled(attempt.claim.epoch)
+        elif attempt.stop_if_unclaimed(f"it raised {summary_of(error)}"):
             return
         elif isinstance(error, ChapterEnded):
             self._end_chapter(attempt, error)
             return
         elif isinstance(error, ApprovalRejectedError):
-            command = c.EndCancelled(attempt.epoch, error.reason or f"approval {error.outcome}", None)
+            command = c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
         elif isinstance(error, Exception):
             command = await self._failure(attempt, error)
         else:
@@ -97,35 +84,32 @@ class Completer:
             raised.__cause__ = error
             command = await self._failure(attempt, raised)
         if isinstance(command, c.Fail):
-            self.errors[attempt.key] = error
+            self.errors[attempt.claim.key] = error
         self._finish(attempt, command, causes_of(error))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
         """End the attempt's chapter, and let the run begin the next."""
         end_open_calls(attempt)
-        is_full = self._logs.is_half_full(attempt.key)
-        is_large = len(ended.data) > LARGE_BYTES
-        text = placeholder_for(ended.data) if is_large else ended.data.decode()
+        is_full = self._logs.is_half_full(attempt.claim.key)
+        text = attempt.out.storable(ended.data)
 
         def begin(transaction: Transaction) -> Any:
             decision = chapters.begin_next(
-                transaction, attempt.key, attempt.epoch, attempt.replay.chapter + 1, text, ended.unread
+                transaction, attempt.claim.key, attempt.claim.epoch, attempt.replay.chapter + 1, text, ended.unread
             )
             for left in attempt.replay.carried:
-                note_unused(transaction, attempt.key, decode(left.last.value)["requestId"])
+                note_unused(transaction, attempt.claim.key, decode(left.last.value)["requestId"])
             if is_full:
-                [(lines, _)] = transaction.rows("count_logs", attempt.key)
-                transaction.execute("shorten_log", attempt.key, lines // 4)
+                [(lines, _)] = transaction.rows("count_logs", attempt.claim.key)
+                transaction.execute("shorten_log", attempt.claim.key, lines // 4)
             return decision
 
         def done(operation: Operation) -> None:
             if isinstance(operation.error, StoreError):
-                self._host.release_after_store_error(attempt)
+                attempt.claim.release()
             elif is_full:
-                self._logs.recount(attempt.key)
+                self._logs.recount(attempt.claim.key)
 
-        if is_large:
-            self._host.writer.has_large = True
         self._logs.flush()
         attempt.out.transact(begin, done)
 
@@ -140,40 +124,40 @@ class Completer:
 
         def end(transaction: Transaction) -> Any:
             assert isinstance(command, c.Fail)
-            ending = _with_journal(transaction, attempt.key, command, causes)
+            ending = _with_journal(transaction, attempt.claim.key, command, causes)
             for position in ending.forgotten:
-                transaction.execute("return_messages", attempt.key, position)
-            return transaction.apply(attempt.key, ending)
+                transaction.execute("return_messages", attempt.claim.key, position)
+            return transaction.apply(attempt.claim.key, ending)
 
         def done(operation: Operation) -> None:
             if self.errors:
-                self.errors.pop(attempt.key, None)
+                self.errors.pop(attempt.claim.key, None)
             if isinstance(operation.error, StoreError):
-                self._host.release_after_store_error(attempt)
+                attempt.claim.release()
 
         self._logs.flush()  # first, so that a reader who sees the end can read the whole log
         if isinstance(command, c.Fail):
-            if attempt.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
-                self._host.writer.has_large = True  # so that its journal is read off the event loop
+            if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
+                self._host.writer.expect_large()  # so that its journal is read off the event loop
             attempt.out.transact(end, done)
         else:
             attempt.out.end(command, done)
 
     def _log_error(self, attempt: Attempt, what: str, error: Exception) -> None:
         text, trace = f"{what} failed: {summary_of(error)}", traceback_of(error, whole=False)
-        self._host.log(attempt, "error", text, None, {"traceback": trace} if trace else {}, always=True)
+        self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
     async def _failure(self, attempt: Attempt, error: Exception) -> c.Fail:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt."""
-        policy = parse_policy(attempt.state.policy)
-        again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
-        self._log_error(attempt, f"attempt {attempt.state.attempt}", error)
+        policy = parse_policy(attempt.claim.state.policy)
+        again = policy.retry_attempts >= attempt.claim.state.attempt and not is_terminal(error)
+        self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
         if again and after_ms is None:
             should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
             again = await self._callbacks.should_retry(attempt, should_retry, error)
         if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
-            await self._callbacks.call_back(attempt.key, "on_retry", on_retry, error, attempt.state.attempt)
+            await self._callbacks.call_back(attempt.claim.key, "on_retry", on_retry, error, attempt.claim.state.attempt)
         info, causes = error_info(error), causes_of(error)
         if causes:
             info["details"] = {"position": causes[0]}
@@ -182,59 +166,61 @@ class Completer:
         if is_terminal(error):
             info.setdefault("details", {})["terminal"] = True
         trace = traceback_of(error)
-        return c.Fail(attempt.epoch, encode(info), again, self._host.ids.fraction(), after_ms, traceback=trace)
+        return c.Fail(attempt.claim.epoch, encode(info), again, self._host.ids.fraction(), after_ms, traceback=trace)
 
     async def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel``. Only False vetoes the cancel; an exception or five seconds of silence does not."""
         veto = False
         if (before_cancel := self._callbacks.function_of(attempt, "cancel", "before_cancel")) is not None:
-            verdict = self._callbacks.call_back(attempt.key, "before_cancel", before_cancel)
+            verdict = self._callbacks.call_back(attempt.claim.key, "before_cancel", before_cancel)
             try:
                 veto = await asyncio.wait_for(verdict, limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
                 text = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
                 self._host.writer.put_quietly(
-                    lambda transaction: transaction.apply(attempt.key, c.Note("callback.error", text))
+                    lambda transaction: transaction.apply(attempt.claim.key, c.Note("callback.error", text))
                 )
-        attempt.out.send(c.JudgeCancel(attempt.epoch, veto), lambda operation: attempt.judged(operation))
+        attempt.out.send(c.JudgeCancel(attempt.claim.epoch, veto), attempt.cancellation.judged)
 
     async def judge_timeout(self, attempt: Attempt) -> None:
         """Apply the run's timeout policy if its time is up: fail, cancel, or only notify."""
-        state = attempt.state
+        state = attempt.claim.state
         due, now = timeout_at(state), self._host.clock.now()
         is_due = is_overdue(state) or (due is not None and due <= now)
-        if not is_due or attempt.unwinding or attempt.timing_out:
+        if not is_due or attempt.claim.is_over or "timeout" in attempt.residence.verdicts:
             return
-        attempt.timing_out = True
+        attempt.residence.set_judging("timeout", True)
         policy = parse_policy(state.policy)
         callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
         def passed(operation: Operation) -> None:
-            attempt.timing_out = False
+            attempt.residence.set_judging("timeout", False)
             if operation.error is not None:
-                attempt.on_write_rejected(operation.error)
+                attempt.claim.lose(operation.error)
             elif callback is not None:
-                self._callbacks.enqueue(attempt.id, attempt.key, "on_timeout_callback", callback)
+                self._callbacks.enqueue(attempt.claim.id, attempt.claim.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
-            if attempt.threads and stragglers.has_concurrency_limit(attempt):
-                await stragglers.outlast_threads(attempt)
-                if attempt.state.cancel == "cancelling" or attempt.unwinding:
+            if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
+                for step in self._host.running.of(attempt.claim.key):
+                    step.cancelled.set()
+                await attempt.cancellation.outlast_threads()
+                if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
                     return
-            await self._host.processes.stop_steps_of([attempt])
-            error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)
+            await self._host.processes.stop_steps_of([attempt.gate])
+            error = RunTimedOutError(attempt.claim.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)
-            if not attempt.unwinding:
+            if not attempt.claim.is_over:
                 self._logs.flush()
-                attempt.leave(command, passed)
+                attempt.residence.leave(command, passed)
             return
-        self._host.log(attempt, "warning", f"the run is over its timeout of {policy.timeout_ms} ms", None, {})
+        attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
 
         def record_timeout(transaction: Transaction) -> Any:
-            decision = transaction.apply(attempt.key, c.PassTimeout(attempt.epoch))
+            decision = transaction.apply(attempt.claim.key, c.PassTimeout(attempt.claim.epoch))
             if policy.on_timeout == "cancel":
                 reason = f"timed out after {policy.timeout_ms} ms"
-                transaction.apply(attempt.key, c.Cancel("timeout", reason, None))
+                transaction.apply(attempt.claim.key, c.Cancel("timeout", reason, None))
             return decision
 
         attempt.out.transact(record_timeout, passed)

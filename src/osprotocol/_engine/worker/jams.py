@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import loop_s
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._store.interface import Reader
 from osprotocol.workflow import known_workflows
 

@@ -16,9 +16,9 @@ from typing import Any
 from osprotocol._foundation.packages import package_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime import own_logging
-from osprotocol._runtime.core.host import Host
+from osprotocol._runtime.core.attempt import Host, executing_attempt
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.core.repetition import is_repeating
-from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
@@ -33,12 +33,12 @@ def run_of(record: logging.LogRecord) -> str | None:
     """Return the id of the run that a record is about: the one that an alert names, else the one executing now."""
     attempt = executing_attempt.get()
     about: str | None = getattr(record, "run_id", None) if hasattr(record, "is_alert") else None
-    return about or (None if attempt is None else attempt.id)
+    return about or (None if attempt is None else attempt.claim.id)
 
 
 def _run_here() -> RunState | None:
     attempt = executing_attempt.get()
-    return run_of_callback.get() or (None if attempt is None else attempt.state)
+    return run_of_callback.get() or (None if attempt is None else attempt.claim.state)
 
 
 def _capturing(original: Callable[..., Any]) -> Callable[..., Any]:
@@ -50,7 +50,7 @@ def _capturing(original: Callable[..., Any]) -> Callable[..., Any]:
         if not is_ours and is_repeating():
             return False
         # The engine's own work runs in the context variables of whichever run has scheduled it.
-        if not is_ours or (attempt is not None and attempt.branch_here() is not None):
+        if not is_ours or (attempt is not None and attempt.scheduler.branch_here() is not None):
             name = step.name if isinstance(step, RunningStep) else None
             for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
                 vars(record).setdefault(field, value)
@@ -76,9 +76,9 @@ def _capture(logger: logging.Logger, record: logging.LogRecord) -> bool:
 
 def _store(record: logging.LogRecord) -> None:
     attempt, current = executing_attempt.get(), running.get()
-    if attempt is None or attempt.unwinding or record.levelno < _level_by_worker.get(attempt.worker, sys.maxsize):
+    if attempt is None or attempt.claim.is_over or record.levelno < _level_by_worker.get(attempt.worker, sys.maxsize):
         return
-    if not isinstance(current, CurrentStep) and not attempt.is_new(attempt.branch_here()):
+    if not isinstance(current, CurrentStep) and not attempt.journal.is_new(attempt.scheduler.branch_here()):
         return
     try:
         message = record.getMessage()
@@ -89,8 +89,8 @@ def _store(record: logging.LogRecord) -> None:
     except Exception:  # noqa: BLE001 - logging never raises into the code that logs
         logging.Handler().handleError(record)
         return
-    worker, step = attempt.worker, current.ref if isinstance(current, RunningStep) else None
-    worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
+    step = current.ref if isinstance(current, RunningStep) else None
+    attempt.claim.log(record.levelname.lower(), message, step, {"logger": record.name})
 
 
 def _wrap_while_needed(name: str, wrap: Callable[..., object], *args: object) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock
-from osprotocol._runtime.core.host import StepRef
+from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, LogRow, Operation, Transaction
 from osprotocol._store.writer import Writer
@@ -42,9 +42,7 @@ class RunLogs:
 
     def add(
         self,
-        run: int,
-        run_id: str,
-        attempt: int,
+        claim: Claim,
         level: str,
         message: str,
         step: StepRef | None,
@@ -56,6 +54,7 @@ class RunLogs:
 
         The error that ended an attempt is added with `always`, so that even a full log says why the run failed.
         """
+        run, run_id, attempt = claim.key, claim.id, claim.state.attempt
         if run not in self._written:
             self._count(run)
         lines, size = self._written.get(run, (0, 0))
@@ -81,8 +80,9 @@ class RunLogs:
             self._scheduled = True
             asyncio.get_running_loop().call_later(_FLUSH_EVERY_S, self.flush)
 
-    def warn_once(self, run: int, run_id: str, attempt: int, message: str) -> None:
+    def warn_once(self, claim: Claim, message: str) -> None:
         """Add a warning, unless this process or another one has added it before."""
+        run, run_id, attempt = claim.key, claim.id, claim.state.attempt
         if (run_id, message) in self._warned:
             return
         self._warned[run_id, message] = None

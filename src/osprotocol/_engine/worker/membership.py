@@ -245,7 +245,7 @@ class Membership:
     def _evicted(self) -> None:
         """Fence all attempts, because another process took their runs, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):
-            attempt.fence()
+            attempt.residence.fence()
         self._unregister()
         if not self._stopped:
             if self._handle is not None:

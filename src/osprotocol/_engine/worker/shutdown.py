@@ -71,14 +71,14 @@ class Shutdown:
         if worker.running.steps:
             self._record_stop()
         await worker.wait_until_idle(self.left_s)
-        await worker.processes.stop_steps_of(worker.attempts.values(), _PROCESS_CLEANUP_S)
+        await worker.processes.stop_steps_of([one.gate for one in worker.attempts.values()], _PROCESS_CLEANUP_S)
         if self._programs is not None:
             self._programs.note()
         self._give_up_steps()
         self._deadline_s = loop_s(worker.loop) + max(self.left_s, _LAST_S)
         while worker.tasks.pending and self.left_s:
             await asyncio.wait(worker.tasks.pending, timeout=self.left_s)
-        stuck = [task for attempt in worker.attempts.values() for task in attempt.branches]
+        stuck = [task for attempt in worker.attempts.values() for task in attempt.scheduler.branches]
         for task in stuck:
             task.cancel()
         if stuck:
@@ -112,13 +112,13 @@ class Shutdown:
             )
         # Python cannot stop a thread, and async code may have started one: only the end of the process stops both.
         executing = {step.run for step in worker.running.steps}
-        executing.update(one for one in worker.attempts.values() if one.state.abandoned_step is not None)
+        executing.update(one.claim for one in worker.attempts.values() if one.claim.state.abandoned_step is not None)
         self.keeps_runs = process_exit.is_ours and bool(executing)
         for attempt in list(worker.attempts.values()):
-            if self.keeps_runs and attempt in executing:
-                attempt.leave(None)
+            if self.keeps_runs and attempt.claim in executing:
+                attempt.residence.leave(None)
             else:
-                attempt.park_now()
+                attempt.residence.park_now()
         if self.keeps_runs:
             self._record_stop()
 

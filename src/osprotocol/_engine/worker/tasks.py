@@ -8,7 +8,7 @@ from contextvars import Context
 from typing import Any
 
 from osprotocol._foundation.tasks import start_task
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.engine import for_nobody
 
@@ -43,6 +43,6 @@ class BackgroundTasks:
         """Return context variables for code outside a workflow. What that code logs still goes to the run's log."""
         variables = self.variables.copy()
         attempt = executing_attempt.get()
-        if attempt is not None and attempt.branch_here() is not None:
+        if attempt is not None and attempt.scheduler.branch_here() is not None:
             variables.run(executing_attempt.set, attempt)
         return variables

@@ -14,7 +14,7 @@ from osprotocol._engine.views.arguments import SECRETS_OF, secret_schema
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import tried_codes
-from osprotocol._runtime.core.mismatch import INPUT
+from osprotocol._runtime.calls.compare import INPUT
 from osprotocol._runtime.versions import JAMMED, Definition, is_selected
 from osprotocol._store.pauses import CONFIRMED
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction

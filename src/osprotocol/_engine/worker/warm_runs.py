@@ -31,7 +31,7 @@ class _Copy(NamedTuple):
 
 
 def _size_of(attempt: Attempt) -> int:
-    return attempt.replay.size + attempt.state.length * _EVENT_BYTES
+    return attempt.replay.size + attempt.claim.state.length * _EVENT_BYTES
 
 
 def _is_worth_keeping(attempt: Attempt) -> bool:
@@ -59,14 +59,14 @@ class WarmRuns:
 
     def add(self, attempt: Attempt) -> bool:
         """Keep an idle attempt if that is worthwhile and safe. Returns whether it is kept."""
-        if not _is_worth_keeping(attempt) or attempt.last is None or attempt.misuse is not None:
+        if not _is_worth_keeping(attempt) or attempt.journal.last is None or attempt.diagnostics.error is not None:
             return False
-        size = _size_of(attempt) + len(attempt.branches) * _BRANCH_BYTES
-        if size > limits.WARM_BYTES or any(map(has_cleanup, attempt.moved.values())):
+        key, size = attempt.claim.key, _size_of(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
+        if size > limits.WARM_BYTES or any(map(has_cleanup, attempt.scheduler.moved.values())):
             return False
         # The loop holds even a cancelled timer for a while, with its context variables, which may have an attempt.
-        expiry = attempt.loop.call_later(limits.WARM_MS / 1_000, self.evict, attempt.key, context=Context())
-        self.copies[attempt.key] = _Copy(attempt, size, expiry)
+        expiry = attempt.worker.loop.call_later(limits.WARM_MS / 1_000, self.evict, key, context=Context())
+        self.copies[key] = _Copy(attempt, size, expiry)
         self.size += size
         while len(self.copies) > limits.WARM_RUNS or self.size > limits.WARM_BYTES:
             self.evict(next(iter(self.copies)))
@@ -75,8 +75,9 @@ class WarmRuns:
     def take(self, claimed: RunState, workflow: Workflow[..., Any]) -> Attempt | None:
         """Return the copy of a run that was just claimed here, if it held the last claim and its code is current."""
         attempt = self.copies[claimed.key].attempt
-        is_next = (attempt.id, attempt.epoch + 1) == (claimed.id, claimed.epoch)
-        if is_next and attempt.workflow is workflow and not attempt.unwinding and attempt.misuse is None:
+        claim = attempt.claim
+        is_next = (claim.id, claim.epoch + 1) == (claimed.id, claimed.epoch)
+        if is_next and claim.workflow is workflow and not claim.is_over and attempt.diagnostics.error is None:
             return self._remove(claimed.key)
         self.evict(claimed.key)
         return None
@@ -88,15 +89,15 @@ class WarmRuns:
 
     def ended(self, attempt: Attempt) -> None:
         """Evict a copy whose code was unwound, for any reason."""
-        if attempt.key in self.copies and self.copies[attempt.key].attempt is attempt:
-            self.evict(attempt.key)
+        if attempt.claim.key in self.copies and self.copies[attempt.claim.key].attempt is attempt:
+            self.evict(attempt.claim.key)
 
     def evict(self, key: int) -> None:
         """Discard a copy."""
         attempt = self._remove(key)
-        attempt.leave(None)
-        if attempt.branches:
-            self._spawn(asyncio.wait(list(attempt.branches)))
+        attempt.residence.leave(None)
+        if attempt.scheduler.branches:
+            self._spawn(asyncio.wait(list(attempt.scheduler.branches)))
 
     def clear(self) -> None:
         """Discard all copies."""

@@ -51,17 +51,18 @@ class Watchdog:
         if branch is None or since == self._reported_since or monotonic_s() - since < limit_s:
             return
         self._reported_since = since
-        attempt = next((a for a in list(self._worker.attempts.values()) if branch in a.branches.values()), None)
+        attempts = list(self._worker.attempts.values())
+        attempt = next((one for one in attempts if branch in one.scheduler.branches.values()), None)
         if attempt is None:
             return
-        what = f"step {step[0]!r}" if step else f"code of workflow {attempt.workflow.name!r}"
+        what = f"step {step[0]!r}" if step else f"code of workflow {attempt.claim.workflow.name!r}"
         message = (
             f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
             f"move the blocking code to a plain 'def' step, which runs in a thread"
         )
-        about = {"run_id": attempt.id, "workflow": attempt.workflow.name, "step": step and step[0]}
-        _log.warning("run %s: %s", attempt.id, message, extra=about)
-        self._worker.on_loop(self._worker.log, attempt, "warning", message, step, {})
+        about = {"run_id": attempt.claim.id, "workflow": attempt.claim.workflow.name, "step": step and step[0]}
+        _log.warning("run %s: %s", attempt.claim.id, message, extra=about)
+        attempt.claim.log("warning", message, step)
 
     def _where(self) -> str:
         frame: Any = sys._current_frames().get(self._loop_thread)

@@ -28,23 +28,22 @@ from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.foreign_awaits import await_location
-from osprotocol._runtime.core.host import StepRef
-from osprotocol._runtime.core.process_pool import StepProcesses
-from osprotocol._runtime.core.running_steps import RunningSteps
-from osprotocol._runtime.core.threads import StepThreads
-from osprotocol._runtime.replay import Replay, read_journal
+from osprotocol._runtime.core.phases import PARKED
+from osprotocol._runtime.core.pools.process_pool import StepProcesses
+from osprotocol._runtime.core.pools.running_steps import RunningSteps
+from osprotocol._runtime.core.pools.threads import StepThreads
+from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.replay import Replay
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import describe
-from osprotocol.errors import (
-    StoreError,
-    UnknownWorkflowError,
-)
+from osprotocol.errors import StoreError, UnknownWorkflowError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow, find_workflow
 
@@ -82,7 +81,7 @@ class Worker:
         options_by_run: dict[str, RunOptions],
         queues: frozenset[str] | None = None,
     ) -> None:
-        self.store = store
+        self.store, self.liveness = store, store.liveness
         self.readers = readers
         self.writer = writer
         self.clock = clock
@@ -113,19 +112,15 @@ class Worker:
         self.claimer = Claimer(self, store, writer, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claimer.on_ready)
         self.processes = StepProcesses()
+        self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
         self.claimer.capacity.watch(concurrency)
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
         self.errors_by_run = self._completer.errors
-        self._lingering: dict[Attempt, None] = {}
+        self._lingering: dict[Claim, Residence] = {}
         self._releasing: set[tuple[int, int]] = set()
         self._ended: asyncio.Event = asyncio.Event()
-
-    @property
-    def is_late(self) -> bool:
-        """Whether other workers may consider this process dead, and execute its runs."""
-        return self.store.liveness.is_late
 
     @property
     def executing(self) -> int:
@@ -149,7 +144,7 @@ class Worker:
             self.claimer.on_started(state)
             known = self.attempts.get(state.key)
             if known is not None:
-                known.fence()
+                known.residence.fence()
             try:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
@@ -179,20 +174,20 @@ class Worker:
         attempt = self.warm.take(state, workflow) if state.key in self.warm.copies else None
         is_read = attempt is None and events[0].number == state.chapter
         if attempt is None:
-            attempt = self.make_attempt(self, workflow, state, read_journal(events) if is_read else Replay())
+            attempt = self.make_attempt(self, workflow, state, Replay())
         else:
-            attempt.reclaim(state)
+            attempt.claim.renew(state)
+        if is_read:
+            attempt.journal.load(events)
         if not self.accepts:
-            attempt.update_hold(stop=True)
-        if self.claimer.pauses or attempt.is_paused:
+            attempt.gate.hold("shutdown")
+        if self.claimer.pauses or "queue" in attempt.gate.holds:
             self._check_pause(attempt)
         self.attempts[state.key] = attempt
         if not is_read:
-            attempt.unread = []
-            attempt.runnable += 1  # its code must not advance until the journal is read
-            self.tasks.spawn(self._catch_up(attempt, attempt.state))
+            attempt.scheduler.set_loading(True)
+            self.tasks.spawn(self._catch_up(attempt, attempt.claim.state))
             return
-        attempt.last = events[-1]
         self.start_code(attempt)
         if state.cancel == "asked":
             self.judge_cancel(attempt)
@@ -200,15 +195,14 @@ class Worker:
             self.check_timeout(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
-        is_warm = attempt.root is not None
+        is_warm = attempt.scheduler.root is not None
         pages_from = partial(pages_of, self.readers, claimed, is_local=self.store.is_local)
         missed = await catch_up(attempt, claimed, pages_from, self.quarantine)
-        attempt.unread = None
-        attempt.runnable -= 1
-        if not attempt.unwinding:
+        attempt.scheduler.set_loading(False)
+        if not attempt.claim.is_over:
             if not is_warm:
                 self.start_code(attempt)
-            self.on_changes({attempt.key: Change(attempt.state, missed)})
+            self.on_changes({attempt.claim.key: Change(attempt.claim.state, missed)})
             self.check_timeout(attempt)
         elif not is_warm:
             attempt.has_ended(Unwind(), None)
@@ -223,60 +217,60 @@ class Worker:
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
         """Complete an attempt whose code returned or raised."""
-        if attempt.is_parked:
+        if attempt.claim.phase in PARKED:
             self.warm.ended(attempt)
             return
-        if self.attempts.get(attempt.key) is attempt:
-            del self.attempts[attempt.key]
+        if self.attempts.get(attempt.claim.key) is attempt:
+            del self.attempts[attempt.claim.key]
         if attempt.out.deferred:
             attempt.out.write_deferred()  # an attempt that unwinds records nothing
-        if not attempt.unwinding:
-            attempt.unwinding = True
-            error = attempt.verdict(error)
+        if not attempt.claim.is_over:
+            attempt.claim.move("end")
+            error = attempt.diagnostics.verdict(error)
             if error is not None:
                 self.tasks.spawn(self._completer.end_with_error(attempt, error))
             else:
                 self._completer.end_with_result(attempt, result)
-        self._free_slot(attempt)
+        self._free_slot(attempt.claim)
 
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unload the code of an attempt, and end the attempt with an error."""
-        attempt.leave(None)
+        attempt.residence.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
-    def _free_slot(self, attempt: Attempt) -> None:
-        if attempt not in self._lingering:
+    def _free_slot(self, claim: Claim) -> None:
+        if claim not in self._lingering:
             self.claimer.free_slots += 1
-        self._lingering.pop(attempt, None)
-        self.claimer.on_stopped(attempt.key)
+        self._lingering.pop(claim, None)
+        self.claimer.on_stopped(claim.key)
         if not self.attempts:
             self._ended.set()
 
-    def on_attempt_idle(self, attempt: Attempt) -> None:
+    def on_attempt_idle(self, claim: Claim) -> None:
         """Free the slot of an attempt that is only waiting."""
-        if attempt not in self._lingering:
-            self._lingering[attempt] = None
+        if claim not in self._lingering:
+            self._lingering[claim] = self.attempts[claim.key].residence
             self.claimer.free_slots += 1
-            self.claimer.on_stopped(attempt.key)
+            self.claimer.on_stopped(claim.key)
         if len(self._lingering) > limits.LINGERING_RUNS:
-            next(iter(self._lingering)).park()
+            next(iter(self._lingering.values())).park()
 
-    def on_attempt_active(self, attempt: Attempt) -> None:
+    def on_attempt_active(self, claim: Claim) -> None:
         """Take a slot again for an attempt that continues after waiting."""
-        if attempt in self._lingering:
-            del self._lingering[attempt]
-            self.claimer.capacity.workflow_by_run[attempt.key] = attempt.state.workflow
+        if claim in self._lingering:
+            del self._lingering[claim]
+            self.claimer.capacity.workflow_by_run[claim.key] = claim.state.workflow
             self.claimer.free_slots -= 1
 
-    def keep_warm(self, attempt: Attempt) -> bool:
+    def keep_warm(self, claim: Claim) -> bool:
         """Try to keep an attempt warm that is about to park its run. Returns whether it stays in memory."""
-        if not self.warm.add(attempt):
+        if not self.warm.add(self.attempts[claim.key]):
             return False
-        del self.attempts[attempt.key]
-        self._free_slot(attempt)
+        del self.attempts[claim.key]
+        self._free_slot(claim)
         return True
 
-    def abandon(self, attempt: Attempt, coroutine: Any) -> None:
+    def abandon(self, claim: Claim, coroutine: Any) -> None:
         """Leave code that cannot be unloaded in memory, never to be resumed. Its run continues without it."""
         self.abandoned.append(coroutine)
         # Leak it, even at interpreter exit: freeing would close it, and so run the code that catches everything.
@@ -284,14 +278,10 @@ class Worker:
         logging.getLogger("osprotocol").warning(
             "run %s: workflow %s cannot be parked, because it catches BaseException at %s; "
             "use 'except Exception:' instead of 'except:' or 'except BaseException:'",
-            attempt.id,
-            attempt.workflow.name,
+            claim.id,
+            claim.workflow.name,
             await_location(coroutine),
         )
-
-    def release_after_store_error(self, attempt: Attempt) -> None:
-        """Release the run of an attempt whose write failed, as soon as the store works again."""
-        self.release_claim(attempt.state.but(epoch=attempt.epoch))
 
     def release_claim(self, claimed: RunState) -> None:
         """Release a run to all workers if this claim on it still holds. Retries until the store works."""
@@ -347,44 +337,21 @@ class Worker:
         if not self.serves(workflow, options.queue):
             reject_functions(options, options.queue or workflow.queue)
 
-    def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
-        """Store the progress of a run."""
-        if not attempt.unwinding:
-            text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
-            attempt.out.send(c.SetProgress(attempt.epoch, int(current), int(total), text))
-
-    def log(
-        self,
-        attempt: Attempt,
-        level: str,
-        message: str,
-        step: StepRef | None,
-        fields: dict[str, Any],
-        *,
-        always: bool = False,
-    ) -> None:
-        """Add a line to the run's log; with `always`, even if the log is full."""
-        self.logs.add(attempt.key, attempt.id, attempt.state.attempt, level, message, step, fields, always=always)
-
-    def warn_once(self, attempt: Attempt, message: str) -> None:
-        """Add a warning to the run's log, unless the log already has it."""
-        self.logs.warn_once(attempt.key, attempt.id, attempt.state.attempt, message)
-
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel`` in the background, and record its verdict."""
-        attempt.judging = True
+        attempt.residence.set_judging("cancel", True)
         self.tasks.spawn(self._completer.judge_cancel(attempt))
 
     def check_timeout(self, attempt: Attempt) -> None:
         """Check the timeout of a run that was already due when it was claimed."""
-        state = attempt.state
+        state = attempt.claim.state
         if is_overdue(state) or (state.due_at is not None and state.due_at <= self.clock.now()):
             self.loop.call_soon(self.on_timer_due, state.key)
 
     def on_timer_due(self, key: int) -> None:
         """Check the timeout of a run whose timer is due. Only the worker that owns a run decides on its timeout."""
         attempt = self.attempts.get(key)
-        if attempt is not None and not attempt.unwinding:
+        if attempt is not None and not attempt.claim.is_over:
             self.tasks.spawn(self._completer.judge_timeout(attempt))
 
     # -------------------------------------------------------------- distribution
@@ -397,7 +364,7 @@ class Worker:
                 try:
                     attempt.on_change(changes)
                 except Exception as error:  # noqa: BLE001 - the other attempts must still get their changes
-                    self.errors.report(f"cannot pass a change on to run {attempt.id}", error)
+                    self.errors.report(f"cannot pass a change on to run {attempt.claim.id}", error)
             elif key in self.warm.copies:
                 self.warm.changed(change.state, self.key)
             if key in self.left and self.left[key] != change.state.event:
@@ -411,7 +378,7 @@ class Worker:
     def obey_pauses(self) -> None:
         """Hold the runs of paused queues and workflows, and continue those that were resumed."""
         for attempt in list(self.attempts.values()):
-            was_paused = attempt.is_paused
+            was_paused = "queue" in attempt.gate.holds
             if self._check_pause(attempt) != was_paused:
                 attempt.pump()
         self.left.clear()
@@ -426,17 +393,17 @@ class Worker:
 
     def _check_pause(self, attempt: Attempt) -> bool:
         with contextlib.suppress(Unwind):  # the store has failed, so the run is no longer ours
-            attempt.is_paused = self.claimer.is_paused(attempt.state, partial(attempt.read, self.store.here.load))
-            attempt.update_hold()
-        return attempt.is_paused
+            load = partial(attempt.journal.read, self.store.here.load)
+            attempt.gate.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
+        return "queue" in attempt.gate.holds
 
     def park_runs(self) -> None:
         """Start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
         for attempt in list(self.attempts.values()):
-            attempt.update_hold(stop=True)
-            if attempt.is_idle:
-                attempt.park_now()
+            attempt.gate.hold("shutdown")
+            if attempt.residence.is_idle:
+                attempt.residence.park_now()
 
     async def wait_until_idle(self, timeout_s: float) -> None:
         """Wait until no attempt is in memory, or until the timeout."""

@@ -6,23 +6,19 @@ time that it has received all recorded outcomes. Workers and `osp check` both ge
 
 from __future__ import annotations
 
-from contextlib import suppress
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, host_of, is_past
-from osprotocol._runtime.core.mismatch import Difference
-from osprotocol._runtime.core.patches import take_own_patch
-from osprotocol._runtime.core.renumbering import renumber
+from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, host_of, is_past
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import Replay
 from osprotocol._runtime.signals import Unwind
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-
 _UNREAD = "osprotocol unread"
-_WAITS = "it is waiting for something else"
 
 
 def open_records(replay: Replay, code: str) -> dict[str, Recorded]:
@@ -59,52 +55,42 @@ def _is_answer_passed(replay: Replay, request: Recorded) -> bool:
     return any(begun is not None and begun.number > closed.number for begun in waits)
 
 
-def check_suspended(attempt: Attempt) -> None:
-    """Stop the run if a record is unclaimed, and its code, which is suspended, can no longer claim it."""
-    missing = attempt.replay.expected
-    if missing is None or missing.position in attempt.waits or attempt.pending_lookups:
-        return
-    branches = attempt.branches.values()
-    may_continue = any(one.is_foreign or (one.hosted is not None and one.hosted.may_continue) for one in branches)
-    with suppress(Unwind):  # the store has failed
-        if not _is_passed(attempt, missing.position) and (may_continue or renumber(attempt, missing)):
-            return
-        stop_if_unclaimed(attempt, _WAITS)
+def is_stuck(replay: Replay, scheduler: Scheduler) -> bool:
+    """Return whether a record is unclaimed, and the suspended code cannot claim it, even with an edited hosted call."""
+    missing = replay.expected
+    if missing is None or missing.position in scheduler.waits or scheduler.pending_lookups:
+        return False
+    branches = scheduler.branches.values()
+    if _is_passed(branches, missing.position):
+        return True
+    if any(one.is_foreign or (one.hosted is not None and one.hosted.may_continue) for one in branches):
+        return False
+    host = group_of(missing.position)
+    hosted = next((one.hosted for one in branches if one.position == host), None)
+    return hosted is None or not hosted.renumber(missing)
 
 
-def _is_passed(attempt: Attempt, position: str) -> bool:
+def _is_passed(branches: Iterable[Branch], position: str) -> bool:
     """Return whether the innermost live branch around a position has reached or passed it."""
-    around = (one for one in attempt.branches.values() if position.startswith(one.prefix))
+    around = (one for one in branches if position.startswith(one.prefix))
     branch = max(around, key=lambda one: len(one.prefix))
     number, is_in_group, _ = position.removeprefix(branch.prefix).partition(".")
     return branch.count > int(number) or (branch.count == int(number) and not (is_in_group and branch.hosted))
 
 
-def check_before_value(attempt: Attempt, position: str) -> None:
-    """Stop the run before it records a value past an unclaimed record, which repaired code would then trip over.
-
-    Raises:
-        Unwind: the run was stopped.
-    """
-    missing = attempt.replay.expected
-    if missing is not None and behind([position], [missing.position]):
-        stop_if_unclaimed(attempt, "it has passed that position")
-        raise Unwind
-
-
-def account_for_unread(attempt: Attempt, position: str) -> None:
+def account_for_unread(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:
     """Note that a branch was stopped before it got a recorded answer, unless an earlier pass has used that answer.
 
     Raises:
         Unwind: one has, so new code has changed the winner of a race. The run was stopped.
     """
-    replay, recorded = attempt.replay, attempt.replay.recorded.get(position)
-    if attempt.unwinding or (position, _UNREAD) in replay.patches:
+    replay, recorded = journal.replay, journal.replay.recorded.get(position)
+    if journal.claim.is_over or (position, _UNREAD) in replay.patches:
         return
     if recorded is None or not replay.has_passed(after(position)):
-        take_own_patch(attempt, position, _UNREAD)
-    elif recorded.format > FIRST_FORMAT and recorded.code != attempt.workflow.code:
-        _stop(attempt, recorded, "another branch ends before it gets the answer")
+        journal.take_patch(position, _UNREAD)
+    elif recorded.format > FIRST_FORMAT and recorded.code != journal.claim.workflow.code:
+        stop(not_claimed(recorded, "another branch ends before it gets the answer"))
         raise Unwind
 
 
@@ -113,14 +99,7 @@ def may_be_unread(replay: Replay, request: Recorded) -> bool:
     return request.completed is None or (request.position, _UNREAD) in replay.patches
 
 
-def stop_if_unclaimed(attempt: Attempt, how: str) -> bool:
-    """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
-    missing = attempt.replay.expected
-    if missing is not None:
-        _stop(attempt, missing, how)
-    return missing is not None
-
-
-def _stop(attempt: Attempt, missing: Recorded, how: str) -> None:
+def not_claimed(missing: Recorded, how: str) -> Difference:
+    """Describe a record that the code has not claimed. `how` says what it did instead."""
     text = f"At position {missing.position}, the journal has {missing.description}, but the code does not: {how}"
-    attempt.stop_for_mismatch(Difference(missing.position, missing.description, f"nothing: {how}", text, {}))
+    return Difference(missing.position, missing.description, f"nothing: {how}", text, {})

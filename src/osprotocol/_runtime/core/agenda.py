@@ -9,19 +9,16 @@ from __future__ import annotations
 import contextlib
 import heapq
 import itertools
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
+from osprotocol._foundation.clock import Timer
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.driver import Wait
+from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.core.branches import Branch, BranchGroup, Wait
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.signals import BranchStopped, Unwind
-
-if TYPE_CHECKING:
-    from osprotocol._foundation.clock import Timer
-    from osprotocol._lifecycle.state import Event
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.core.groups import BranchGroup
-    from osprotocol._store.transaction import Operation
+from osprotocol._store.transaction import Operation
 
 _BATCH_SIZE = 200
 """At most so many outcomes are recorded before they are delivered: a late worker may find thousands."""
@@ -66,9 +63,10 @@ class Agenda:
     In a `ctx.first` they are delivered one at a time, so a branch can reach its next wait before a later one arrives.
     """
 
-    def __init__(self, attempt: Attempt) -> None:
-        self._attempt = attempt
-        self._clock = attempt.worker.clock
+    def __init__(self, journal: Journal, gate: Gate) -> None:
+        self._journal, self._gate, self._scheduler = journal, gate, gate.scheduler
+        self._claim, self._clock = journal.claim, journal.claim.owner.clock
+        journal.residence.watch(self)
         self._numbers = itertools.count()
         self._timers: list[_Item] = []
         self._arrived: list[_Item] = []
@@ -104,8 +102,8 @@ class Agenda:
         self._timers = sorted(map(self._shifted, self._timers))
 
     def _shifted(self, timer: _Item) -> _Item:
-        replay, (until, paused_us) = self._attempt.replay, timer.until
-        end = until + self._attempt.state.paused_us - paused_us
+        replay, (until, paused_us) = self._journal.replay, timer.until
+        end = until + self._claim.state.paused_us - paused_us
         for began, ended in reversed(replay.pauses):
             if end <= ended:  # the timer was due before that pause, but had not been noticed
                 end = max(until, end - (ended - began))
@@ -123,14 +121,13 @@ class Agenda:
 
     async def await_turn(self, branch: Branch, race: BranchGroup, outcome: c.Entry) -> None:
         """After a step has ended in a `ctx.first`, wait until all earlier outcomes are in the journal."""
-        attempt = self._attempt
-        if not (attempt.answers or attempt.pending_lookups or self._next()):
+        if not (self._scheduler.answers or self._scheduler.pending_lookups or self._next()):
             return
-        event = race.event if race.lag else attempt.seen + 1
+        event = race.event if race.lag else self._claim.seen + 1
         try:
             await self._await(Moment(self._clock.now() - race.lag, event), branch)
         except BaseException:
-            attempt.out.record_late(outcome)
+            self._journal.out.record_late(outcome)
             raise
 
     async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
@@ -139,13 +136,12 @@ class Agenda:
             await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
 
     async def _await(self, moment: Moment, branch: Branch) -> None:
-        attempt = self._attempt
-        wait = Wait(loop=attempt.loop)
+        wait = Wait()
         self.add(moment, branch, wait, None, None)
         self._steps.add(wait)
         try:
             with contextlib.suppress(BranchStopped):  # the branch has lost, but its outcome is still recorded
-                await attempt.wait_on(branch, wait, is_busy=True)
+                await self._scheduler.wait_on(branch, wait, is_busy=True)
         finally:
             self._steps.discard(wait)
 
@@ -163,83 +159,77 @@ class Agenda:
         return None if timer is None else timer.moment.at
 
     def _next(self) -> _Item | None:
-        arrived, timer = _first(self._arrived), _first(self._timers)
+        arrived, timer = _first(self._arrived), _first(self._timers) if self._timers else None
         if timer is None or timer.moment.at > self._clock.now():
             return arrived
         return timer if arrived is None else min(arrived, timer)
 
     def deliver_next(self) -> bool:
         """Record and queue the next outcomes, and return whether there were any. All branches are suspended."""
-        attempt, has_moved = self._attempt, False
-        if attempt.is_held and not self._steps:
+        has_moved = False
+        if self._gate.is_paused and not self._steps:
             return False  # a step's outcome must be recorded even then, after all that preceded it
         left = _BATCH_SIZE
-        while not attempt.pending_lookups and (item := self._next()) is not None:
+        while not self._scheduler.pending_lookups and (item := self._next()) is not None:
             race = item.branch.race
             if race is not None and (has_moved or self._must_check(item) or self._must_wait(item, race)):
                 return has_moved
             heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
             self._deliver(item, race)
             has_moved, left = True, left - 1
-            if race is not None or item.wait in self._steps or attempt.unwinding or not left:
+            if race is not None or item.wait in self._steps or self._claim.is_over or not left:
                 return True
-        self._set_alarm(None if attempt.pending_lookups else self.wake_at)
+        if self._timers or self._alarm:
+            self._set_alarm(None if self._scheduler.pending_lookups else self.wake_at)
         return has_moved
 
     def _deliver(self, item: _Item, race: BranchGroup | None) -> None:
-        attempt = self._attempt
         if self._withdrawn.pop(item.wait, None) is None and race is not None:
             self._note_lag(item, race)
-        attempt.activate()
+        self._journal.residence.activate()
         if item.wait in self._steps:
-            attempt.resolve(item.wait)
+            self._scheduler.resolve(item.wait)
             return
         with contextlib.suppress(Unwind):  # the run was stopped meanwhile
-            if item.entry is not None:
-                attempt.out.record_delivery(item.entry)
-            attempt.queue(item.wait, item.value)
+            self._journal.deliver(item.wait, item.value, item.entry)
 
     def _note_lag(self, item: _Item, race: BranchGroup) -> None:
         """Note how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
         branch, (at, event, _, is_early) = item.branch, item.moment
-        pauses = self._attempt.replay.pauses
+        pauses = self._journal.replay.pauses
         at = next((ended for began, ended in pauses if began <= at < ended), at)
         lag = max(0, self._clock.now() - at)
-        race.lag, race.event = min(lag, race.lag) if is_early else lag, event
+        race.note_lag(min(lag, race.lag) if is_early else lag, event)
         before = branch.ready_since
         if item.entry is not None and (before is not None or not is_early):
-            branch.last_wait = branch.count, max(at, before or at, pauses[-1][1] if pauses else at)
+            branch.note_wait(max(at, before or at, pauses[-1][1] if pauses else at))
 
     def _must_check(self, item: _Item) -> bool:
         """Return whether an earlier outcome may be stored that this process has not seen; if so, commit to see."""
-        attempt, at = self._attempt, item.moment.at
-        if at <= self._checked_at or not attempt.answers:
+        at = item.moment.at
+        if at <= self._checked_at or not self._scheduler.answers:
             return False
-        expiries = (request.expires_at for request in attempt.state.requests if request.is_open)
-        if at <= attempt.state.updated_at and not any(end is not None and end <= at for end in expiries):
+        expiries = (request.expires_at for request in self._claim.state.requests if request.is_open)
+        if at <= self._claim.state.updated_at and not any(end is not None and end <= at for end in expiries):
             return False
         now = self._clock.now()
 
         def checked(operation: Operation) -> None:
-            attempt.busy -= 1
-            attempt.pending_lookups -= 1
             self._checked_at = max(at, now)
             if operation.error is not None:
-                attempt.on_write_rejected(operation.error)
-            attempt.pump()
+                self._claim.lose(operation.error)
+            self._scheduler.pump()
 
-        attempt.busy += 1
-        attempt.pending_lookups += 1
-        attempt.out.send(c.TimerDue(), checked)
+        self._journal.out.send(c.TimerDue(), self._scheduler.expect(checked, is_busy=True, for_outcome=True))
         return True
 
     def _must_wait(self, item: _Item, race: BranchGroup) -> bool:
         """Return whether the steps of a lagging race could still finish before this outcome, but for the lag."""
-        attempt, until = self._attempt, item.moment.at + race.lag
+        scheduler, until = self._scheduler, item.moment.at + race.lag
         if not race.lag or until < self._clock.now() or self._steps:
             return False  # the next item is no later than a step that has ended
         is_ending = any(its is race and not wait.done() for wait, its in self._withdrawn.items())
-        if not is_ending and not (attempt.busy and any(one.works_in(race) for one in attempt.branches.values())):
+        if not is_ending and not (scheduler.busy and any(one.works_in(race) for one in scheduler.branches.values())):
             return False
         self._set_alarm(until + 1)
         return True
@@ -253,7 +243,7 @@ class Agenda:
 
     def _on_alarm(self) -> None:
         self._alarm = None
-        self._attempt.pump()
+        self._scheduler.pump()
 
     def close(self) -> None:
         """Cancel the alarm."""

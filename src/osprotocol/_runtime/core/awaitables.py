@@ -9,20 +9,14 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Generator, Iterable
-from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
-from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._runtime.call_sites import location_of
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import hosted_code
+from osprotocol._runtime.core.diagnostics import not_awaited
 from osprotocol._runtime.core.driver import Abandoned
 from osprotocol._runtime.core.groups import cancellable
-from osprotocol.errors import NotAwaitedError
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.hosting import Hosted
-
-hosting: ContextVar[Hosted | None] = ContextVar("osprotocol_hosting", default=None)
-"""The `ctx.host` whose code runs in this task, if the task is not one of the attempt's branches."""
 
 
 class ContextOperation(Coroutine[Any, Any, Any]):
@@ -45,18 +39,18 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         self._arguments = arguments
         self._running: Any = None
         frame = sys._getframe(2)
-        self._call = attempt.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
+        self._call = attempt.diagnostics.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
 
     def __await__(self) -> Generator[Any, Any, Any]:
         body, self._body = self._body, None
         if body is None:
             raise RuntimeError(f"{self!r} was already awaited or closed; call {self._call[0]} again")
         attempt = self._attempt
-        attempt.unawaited.pop(hash(self), None)
-        hosted = hosting.get()
-        if hosted is not None and hosted.attempt is attempt and attempt.branch_here() is None:
+        attempt.diagnostics.unawaited.pop(hash(self), None)
+        hosted = hosted_code.get()
+        if hosted is not None and hosted.claim is attempt.claim and attempt.scheduler.branch_here() is None:
             return hosted.perform(self._call, body, self._arguments).__await__()
-        if attempt.ignores_unwind:
+        if attempt.diagnostics.ignores_unwind:
             return Abandoned().__await__()
         try:
             branch = attempt.enter(self._call)
@@ -93,12 +87,12 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         """Drop the operation without starting it, and without an error for the missing `await`."""
         if self._body is not None:
             self._body = None
-            self._attempt.unawaited.pop(hash(self), None)
+            self._attempt.diagnostics.unawaited.pop(hash(self), None)
             discard(self._arguments)
 
     def __del__(self) -> None:
         if self._body is not None:
-            self._attempt.on_never_awaited(hash(self))
+            self._attempt.diagnostics.on_never_awaited(hash(self))
             discard(self._arguments)
 
     # These fail code that mistakes the operation for its result.
@@ -107,7 +101,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         return f"<{self._call[0]} at {location_of(self._call)}>"
 
     def _not_awaited(self) -> NoReturn:
-        raise self._attempt.misused(not_awaited(self._call))
+        raise self._attempt.diagnostics.record(not_awaited(self._call))
 
     def __bool__(self) -> bool:
         self._not_awaited()
@@ -122,11 +116,6 @@ class ContextOperation(Coroutine[Any, Any, Any]):
 
     def __getattr__(self, name: str) -> Any:
         raise AttributeError(f"{self!r} has no {name!r}; await it to get its result")
-
-
-def not_awaited(call: Call) -> NotAwaitedError:
-    """Return the error for a call that was never awaited."""
-    return NotAwaitedError(call[0], location_of(call))
 
 
 def discard(operations: Iterable[object]) -> None:

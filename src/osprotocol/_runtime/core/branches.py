@@ -3,21 +3,96 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any, Protocol
+from weakref import WeakSet
 
-from osprotocol._lifecycle.commands import Entry
-from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.call_sites import Call
+from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._runtime.core.cleanup import frames_of, frames_of_branch, handles_cancel, is_in_cleanup
+from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.groups import BranchGroup
-    from osprotocol._runtime.core.host import StepRef
-    from osprotocol._runtime.core.hosting import Hosted
 
 BESIDE = "__osp_beside__"
 """An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up."""
+
+
+_SHIELDED = ("ctx.step", "ctx.start")
+"""A stop does not interrupt these in a cleanup block. Waits may never end, so it does interrupt those."""
+
+
+class Wait(asyncio.Future[Any]):
+    """The future that a branch waits on. It is resolved through the scheduler, which counts runnable branches.
+
+    Attributes:
+        position: of the operation whose outcome it is, if it is one.
+        is_queued: that outcome is in the journal, and waits for its turn.
+    """
+
+    position: str | None = None
+    is_queued = False
+
+
+class Join(Wait):
+    """The wait of a branch for the branches of its group."""
+
+
+class HostedCode(Protocol):
+    """The code of a `ctx.host`, which creates its own tasks; see `hosting/hosted.py`."""
+
+    claim: Claim
+    tasks: WeakSet[asyncio.Task[Any]]
+    may_continue: bool
+    is_over: bool
+
+    async def perform(self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any: ...
+    def branch_for(self, call: Call) -> Branch: ...
+    def renumber(self, missing: Recorded) -> bool: ...
+    def catches_up(self) -> bool: ...
+    def stop(self) -> None: ...
+
+
+hosted_code: ContextVar[HostedCode | None] = ContextVar("osprotocol_hosting", default=None)
+"""The `ctx.host` whose code runs in this task, if the task is not one of the attempt's branches."""
+
+
+class BranchGroup:
+    """Branches that can stop each other: those of a gather, a map or a race.
+
+    Attributes:
+        position: of the group; for an operation of hosted code, of that operation.
+        cleans_up: it was stopped, and its branches run their cleanup.
+        stops: after the first failure, the other branches start nothing new.
+        is_race: after the first outcome of any kind, what the other branches wait for is withdrawn.
+        held_back: in a retry, the prefixes of the branches that wait to lose this race again.
+        winner: the number of the branch with that outcome.
+        lag: in a race, how late the last outcome was delivered, in microseconds.
+        event: the number of the event that recorded that outcome.
+        has_code: one of several branches is more than a single operation.
+    """
+
+    def __init__(self, position: str, size: int, *, stops: bool, is_race: bool) -> None:
+        self.position, self.size, self.stops, self.is_race = position, size, stops, is_race
+        self.winner: int | None = None
+        self.failure: BaseException | None = None
+        self.lag = self.event = self.failing = 0
+        self.held_back: frozenset[str] = frozenset()
+        self.is_stopped = self.cleans_up = self.has_code = False
+
+    def note_stop(self, *, cleans_up: bool) -> None:
+        """Let its branches start nothing new."""
+        self.is_stopped, self.cleans_up = True, cleans_up
+
+    def inherit_cause(self, is_race: bool, failure: BaseException | None) -> None:
+        """Take over why the hosted code around it is stopped."""
+        self.is_race, self.failure = is_race, failure
+
+    def note_lag(self, lag: int, event: int) -> None:
+        """Note how late the outcome that an event records is delivered."""
+        self.lag, self.event = lag, event
 
 
 class Withdrawn(Exception):
@@ -27,6 +102,7 @@ class Withdrawn(Exception):
         return "the code that asked for the step does not wait for it any more"
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
@@ -35,59 +111,80 @@ class Branch:
         operation: the name of the last operation that this code has called.
         handles_cancel: it was stopped, and that operation is inside a block that cleans up.
         is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
-        starting: the start record of its at-most-once step, from when that is queued until the step begins.
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
         marks: return the marks that the records of its steps carry; see `marks.py`.
     """
 
-    __slots__ = (
-        "blocked_s",
-        "cancelled_at",
-        "code",
-        "count",
-        "group",
-        "handles_cancel",
-        "hosted",
-        "is_foreign",
-        "is_joining",
-        "is_shielded",
-        "is_withdrawn",
-        "last_wait",
-        "marks",
-        "operation",
-        "parent",
-        "prefix",
-        "starting",
-        "step",
-        "task",
-        "wait",
-    )
-
-    def __init__(self, prefix: str, parent: Branch | None, group: Any) -> None:
-        self.prefix = prefix
-        self.parent = parent
-        self.group = group
-        self.count = 0
-        self.code: Any = None
-        self.operation = self.cancelled_at = ""
-        self.handles_cancel = self.is_shielded = False
-        self.starting: Entry | None = None
-        self.hosted: Hosted | None = None
-        self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
-        self.step: StepRef | None = None
-        self.task: asyncio.Task[Any] | None = None
-        self.wait: Wait | None = None
-        self.is_joining = False
-        self.is_foreign = False
-        self.blocked_s: float | None = None  # how long its async step has held the loop since its timeout began
-        self.is_withdrawn = False
-        self.last_wait: tuple[int, int] | None = None
+    prefix: str
+    parent: Branch | None
+    group: Any
+    marks: tuple[Callable[[], str], ...] = ()
+    count: int = 0
+    code: Any = None
+    operation: str = ""
+    cancelled_at: str = ""
+    handles_cancel: bool = False
+    is_shielded: bool = False
+    is_withdrawn: bool = False
+    hosted: HostedCode | None = None
+    last_wait: tuple[int, int] | None = None
+    # These belong to the scheduler.
+    task: asyncio.Task[Any] | None = None
+    wait: Wait | None = None
+    step: StepRef | None = None
+    is_foreign: bool = False
 
     def next_position(self) -> str:
         self.count += 1
         return f"{self.prefix}{self.count}"
+
+    def move_to(self, position: str) -> None:
+        """Begin again as the branch whose first operation has that position."""
+        self.prefix, self.count = position[:-1], 0
+
+    def run_code(self, code: Coroutine[Any, Any, Any]) -> None:
+        """Note that it runs the user's coroutine, and not just one operation."""
+        self.code = code
+
+    def host(self, hosted: HostedCode | None) -> None:
+        """Note the `ctx.host` that it waits for, or that this has ended."""
+        self.hosted = hosted
+
+    def add_marks(self, marks: tuple[Callable[[], str], ...]) -> None:
+        """Let the records of its steps carry further marks."""
+        self.marks += marks
+
+    def note_wait(self, ended_at: int) -> None:
+        """Note that its newest operation was a wait in a `ctx.first`."""
+        self.last_wait = self.count, ended_at
+
+    async def perform(self, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
+        """Await an operation of its code, shielded from a stop if it is part of a cleanup."""
+        self.operation, self.handles_cancel = name, False
+        if self.is_stopped and self.may_clean_up and name in _SHIELDED:
+            self.is_shielded = is_in_cleanup(frames_of_branch())
+        try:
+            return await operation
+        finally:
+            self.is_shielded = False
+
+    def note_stop(self) -> None:
+        """After a group was stopped, find out whether its code is in a cleanup, or has one to run."""
+        if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
+            self.is_shielded = self.operation in _SHIELDED and is_in_cleanup(frames_of(self.code))
+            self.handles_cancel = not self.is_shielded and handles_cancel(self.code)
+
+    def note_cancel(self) -> None:
+        """Note that it was stopped and gets its cancel now, so that it may call operations again."""
+        self.cancelled_at = self.position
+
+    def withdraw_step(self) -> None:
+        """Cancel its running step, for which no code waits any more."""
+        assert self.task is not None
+        self.is_withdrawn = True
+        self.task.cancel()
 
     @property
     def position(self) -> str:
@@ -99,7 +196,7 @@ class Branch:
         """The outermost `ctx.first` in which it competes with other branches."""
         found, branch = None, self
         while branch.group is not None and branch.parent is not None:
-            if branch.group.is_race and len(branch.group.outcomes) > 1:
+            if branch.group.is_race and branch.group.size > 1:
                 found = branch.group
             branch = branch.parent
         return found
@@ -116,7 +213,7 @@ class Branch:
             entries += [(branch.group, branch.prefix)] if branch.group.is_race else []
             branch = branch.parent
         for count, (group, prefix) in enumerate(entries, 1):
-            if len(group.held_back | {prefix}) < len(group.outcomes):
+            if len(group.held_back | {prefix}) < group.size:
                 for inner, its in entries[:count]:
                     inner.held_back |= {its}
                 return True
@@ -124,7 +221,7 @@ class Branch:
 
     def works_in(self, race: BranchGroup) -> bool:
         """Return whether it is part of that race, and waits neither for an outcome nor for other branches."""
-        return not self.is_joining and (self.wait is None or self.wait.position is None) and self.race is race
+        return type(self.wait) is not Join and (self.wait is None or self.wait.position is None) and self.race is race
 
     @property
     def is_suspended(self) -> bool:

@@ -12,17 +12,13 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import takewhile
 from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from osprotocol._runtime.core.driver import Drive
-from osprotocol._runtime.core.foreign_awaits import await_location
 from osprotocol.context import Context
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-
 _RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
-_HOSTING = os.path.join(os.path.dirname(__file__), "hosting.py")
+_HOSTING = os.path.join(_RUNTIME, "hosting", "hosted.py")
+_DRIVER = os.path.join(_RUNTIME, "core", "driver.py")
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
 _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
@@ -76,15 +72,9 @@ def has_cleanup(awaitable: Any) -> bool:
     return False
 
 
-def warn_of_timers(attempt: Attempt) -> None:
-    """Warn if the code of a run that is being parked waits inside `asyncio.timeout`, whose timer ends with it."""
-    coroutines: list[Any] = [code for branch, code in attempt.moved.items() if branch.group is None or branch.code]
-    for branch in attempt.moved:
-        coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
-    for coroutine in coroutines:
-        if any(_has_timer(*one) for one in _frames(coroutine)):
-            text = f"the asyncio timeout around the wait at {await_location(coroutine)} cannot wake a parked run"
-            attempt.worker.warn_once(attempt, f"{text}; use timeout= of the wait, or ctx.first with ctx.sleep")
+def waits_with_timer(coroutine: Any) -> bool:
+    """Return whether suspended code waits inside `asyncio.timeout` or `asyncio.wait_for`."""
+    return any(_has_timer(*one) for one in _frames(coroutine))
 
 
 def _has_timer(holder: Any, frame: FrameType) -> bool:
@@ -100,7 +90,7 @@ def _has_timer(holder: Any, frame: FrameType) -> bool:
 def frames_of_branch() -> Iterator[FrameType]:
     """Yield the frames of the code that the current branch runs, from the innermost."""
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_code is not Drive.__await__.__code__:
+    while frame is not None and frame.f_code.co_filename != _DRIVER:
         if not frame.f_code.co_filename.startswith(_RUNTIME):
             yield frame
         frame = frame.f_back

@@ -1,39 +1,22 @@
-"""Reports awaits of anything but context operations: a warning with file and line, or an error in a strict workflow."""
+"""Describes awaits of anything but context operations: what suspended code waits for, and at which line."""
 
 from __future__ import annotations
 
 import asyncio
 import types
-import warnings
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._runtime.failures import is_users
 from osprotocol.errors import ForeignAwaitError
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-
 _STARTS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
 
 
-def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception | None:
-    """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
-    if attempt.unwinding:
-        return None
-    location = await_location(coroutine)
-    what = ForeignAwaitError._START if _is_starting_a_run(coroutine) else name_of(awaited)
-    error = ForeignAwaitError(attempt.workflow.name, location, what)
-    if attempt.workflow.strict:
-        return error
-    if location not in attempt.warned_locations:
-        attempt.warned_locations |= {location}
-        warnings.warn(str(error), RuntimeWarning, stacklevel=2)
-        attempt.worker.log(attempt, "warning", str(error), None, {})
-    return None
-
-
-def name_of(awaited: Any) -> str:
+def name_of_awaited(coroutine: Any, awaited: Any) -> str:
+    """Return in words what a suspended coroutine waits for."""
+    if _is_starting_a_run(coroutine):
+        return ForeignAwaitError._START
     if awaited is None:
         return "a bare yield (asyncio.sleep(0))"
     if isinstance(awaited, asyncio.Future) and awaited.cancelled():

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import NamedTuple
 
+from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, Timer
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.running_steps import Progress
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.core.write_buffer import WriteBuffer
+from osprotocol._runtime.replay import Replay
 
 _PAUSE_US = US_PER_S // 4
 _SHARE = 100
@@ -18,25 +18,39 @@ _UNTHROTTLED_EVENTS = 100
 """Until a run has this many events, each report of a step is stored at once. Later ones must not fill the journal."""
 
 
+class Progress(NamedTuple):
+    """The progress that a step reports."""
+
+    current: int
+    total: int = 0
+    message: str | None = None
+
+
 class MapProgress:
-    """Counts the items of all concurrent maps of an attempt, and reports them a few times a second.
+    """Counts the items of all concurrent maps of an attempt, and reports them a few times a second."""
 
-    Attributes:
-        is_replaced: the run's code reports progress of its own.
-    """
-
-    def __init__(self, attempt: Attempt) -> None:
-        self._attempt = attempt
-        self._clock = attempt.worker.clock
+    def __init__(self, out: WriteBuffer, replay: Replay) -> None:
+        self._out, self._claim, self._replay = out, out.claim, replay
+        self._clock = out.claim.owner.clock
         self._maps = self._total = self._done = 0
         self._began_at = 0
         self._timer: Timer | None = None
         self._is_reported = False
-        self.is_replaced = False
+        self._is_replaced = False
         self._created_at = self._clock.now()
         self._reports = 0
         self._pending: Progress | None = None
         self._throttle: asyncio.TimerHandle | None = None
+
+    def replace(self) -> None:
+        """Stop reporting, because the run's code reports progress of its own."""
+        self._is_replaced = True
+
+    def store(self, current: int, total: int, message: str | None) -> None:
+        """Store the progress of the run."""
+        if not self._claim.is_over:
+            text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
+            self._out.send(c.SetProgress(self._claim.epoch, int(current), int(total), text))
 
     def begin(self, items: int) -> None:
         """Add a map with this many items."""
@@ -49,11 +63,10 @@ class MapProgress:
 
     def count(self) -> None:
         """Count a finished item. Replayed items, and items that end because the run unwinds, cause no report."""
-        attempt = self._attempt
-        if attempt.unwinding:
+        if self._claim.is_over:
             return
         self._done += 1
-        if self._timer is None and not self.is_replaced and attempt.replay.is_over:
+        if self._timer is None and not self._is_replaced and self._replay.is_over:
             now = self._clock.now()
             self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.flush)
 
@@ -62,23 +75,23 @@ class MapProgress:
         self._maps -= 1
         if self._maps:
             return
-        shown = self._attempt.state  # an earlier attempt may have reported them
+        shown = self._claim.state  # an earlier attempt may have reported them
         if self._is_reported or (shown.progress_total == self._total and shown.progress_current < self._done):
             self.flush()
         self._disarm()
 
     def step_reported(self, progress: Progress) -> None:
         """Make the progress of a step that of the run, unless the run has another source for it."""
-        if self.is_replaced or self._maps:
+        if self._is_replaced or self._maps:
             return
         self._pending = progress
         self._reports += 1
-        if max(self._attempt.state.event, self._reports) < _UNTHROTTLED_EVENTS:
+        if max(self._claim.state.event, self._reports) < _UNTHROTTLED_EVENTS:
             self.flush_report()
         elif self._throttle is None:
             # In real time: a timer would make a virtual clock jump.
             pause_us = max(_PAUSE_US, (self._clock.now() - self._created_at) // _SHARE)
-            self._throttle = self._attempt.loop.call_later(pause_us / US_PER_S, self.flush_report)
+            self._throttle = self._claim.owner.loop.call_later(pause_us / US_PER_S, self.flush_report)
 
     def flush_report(self) -> None:
         """Store the last report of a step, if it was held back."""
@@ -86,8 +99,8 @@ class MapProgress:
         if self._throttle is not None:
             self._throttle.cancel()
             self._throttle = None
-        if progress is not None and not self.is_replaced:
-            self._attempt.worker.report_progress(self._attempt, *progress)
+        if progress is not None and not self._is_replaced:
+            self.store(*progress)
 
     def flush(self) -> None:
         """Report all pending progress now."""
@@ -95,9 +108,9 @@ class MapProgress:
         if self._timer is None:
             return
         self._disarm()
-        if not self.is_replaced:
+        if not self._is_replaced:
             self._is_reported = True
-            self._attempt.worker.report_progress(self._attempt, self._done, self._total, None)
+            self.store(self._done, self._total, None)
 
     def _disarm(self) -> None:
         if self._timer is not None:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.core.branches import hosted_code
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
@@ -16,7 +16,7 @@ def is_repeating() -> bool:
     attempt, code = executing_attempt.get(), running.get()
     if attempt is None or code is None or isinstance(code, CurrentStep):
         return False
-    branch, hosted = attempt.branch_here(), hosting.get()
+    branch, hosted = attempt.scheduler.branch_here(), hosted_code.get()
     if branch is None and (hosted is None or hosted.is_over):
         return False
-    return attempt.unwinding or not attempt.is_new(branch)
+    return attempt.claim.is_over or not attempt.journal.is_new(branch)

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.branches import Withdrawn
+from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.repetition import is_repeating
 from osprotocol._tracing.contexts import has_begun, is_same_trace, under
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.protocol.retry import RetryLater
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
 
 T = TypeVar("T")
 
@@ -46,18 +44,18 @@ def cause_here(state: RunState) -> str | None:
 
 
 async def traced_try(
-    attempt: Attempt,
+    claim: Claim,
     name: str,
     position: str,
     number: int,
     execute: Callable[[Callable[[], None] | None], Coroutine[Any, Any, T]],
 ) -> T:
     """Execute one try of a step in a span. `execute` gets the function that makes it the step's current span."""
-    tracer, parent, clock = current_tracer(), parent_here(attempt.state), attempt.worker.clock
+    tracer, parent, clock = current_tracer(), parent_here(claim.state), claim.owner.clock
     if tracer is None or parent is None or not has_begun(parent):
         return await execute(None)
-    attributes = attributes_of(attempt.state) | {"osp.step.name": name}
-    own = attributes | {"osp.step.key": position, "osp.step.try": number, "osp.run.attempt": attempt.state.attempt}
+    attributes = attributes_of(claim.state) | {"osp.step.name": name}
+    own = attributes | {"osp.step.key": position, "osp.step.try": number, "osp.run.attempt": claim.state.attempt}
     span = tracer.start(f"step {name}", parent, clock.now(), own)
     outcome, error_type = "interrupted", None
     try:

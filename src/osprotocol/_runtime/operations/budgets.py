@@ -5,22 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.spending import CHILD_SPENT, REASON, SPENT, UsedUp, is_for_budget, is_limited, used_up
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.core.lookups import find
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.operations.lookups import find
+from osprotocol._store.interface import Reader
+from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import BudgetExceededError, FencedError, StoreError
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.branches import Branch
-    from osprotocol._store.interface import Reader
-    from osprotocol._store.transaction import Operation, Transaction
 
 _STEPS_SHOWN = 10
 _UNITS = {"usd": "US dollars", "tokens": "tokens"}
@@ -35,8 +33,8 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     Raises:
         Unwind, BranchStopped: as `Attempt.pass_boundary`.
     """
-    while is_limited(attempt.state.policy) and attempt.state.cancel == "none":
-        spent, parent = used_up(attempt.state), attempt.state.parent_id
+    while is_limited(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
+        spent, parent = used_up(attempt.claim.state), attempt.claim.state.parent_id
         if spent is None and parent is not None:
             spent = await find(attempt, branch, partial(_nearest_exhausted, parent), for_outcome=False)
         if spent is not None and not spent.is_final:
@@ -60,9 +58,9 @@ def _nearest_exhausted(run_id: str | None, reader: Reader) -> UsedUp | None:
 
 def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
     """Open a request for more budget, unless one is already open or was answered meanwhile."""
-    state = transaction.state(attempt.key)
-    if not state.is_owned(attempt.epoch):
-        raise FencedError(attempt.id)
+    state = transaction.state(attempt.claim.key)
+    if not state.is_owned(attempt.claim.epoch):
+        raise FencedError(attempt.claim.id)
     lineage = [state]
     while (spent := used_up(state)) is None and state.parent is not None and state.cancel == "none":
         state = transaction.state(state.parent)
@@ -80,7 +78,7 @@ def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
 
 def _on_requested(attempt: Attempt, operation: Operation) -> None:
     if isinstance(operation.error, StoreError | FencedError):
-        attempt.on_write_rejected(operation.error)
+        attempt.claim.lose(operation.error)
     elif isinstance(operation.error, Exception):
         attempt.worker.fail_attempt(attempt, operation.error)  # the limit on open requests is reached
 

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
+from osprotocol._runtime.calls.describe import OperationCall
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.matching import check_recorded
+from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.records import Recorded
-    from osprotocol._store.transaction import Transaction
 
 _NAME = "continue_with"
 
@@ -26,35 +25,26 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
         InvalidValueError: the arguments do not fit the workflow's parameters.
         ChapterEnded: in every other case.
     """
-    data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
+    data, losses = attempt.claim.workflow.parameters.dump_with_losses(args, kwargs)
     attempt.out.require_format_of(data)
     position = branch.next_position()
     is_new = check_recorded(attempt, position, OperationCall("value", _NAME)) is None
     if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
-        report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
+        report_losses(attempt, attempt.claim.workflow.parameters.what, list(losses), is_input=True)
     if not branch.is_stopped:
-        attempt.replay.continuing += (position,)
+        attempt.replay.set_continuing((*attempt.replay.continuing, position))
     if is_new:
         # An earlier cancel is delivered here. The record keeps a replay from waiting for a later one.
         await attempt.pass_boundary(branch, durable=False)
-        attempt.out.record(c.Entry("value.recorded", position, _NAME))
+        attempt.journal.record(c.Entry("value.recorded", position, _NAME))
     raise ChapterEnded(data)
-
-
-def take_carried(attempt: Attempt, call: OperationCall) -> Recorded | None:
-    """Remove and return the request of the previous chapter that matches a call, if there is one."""
-    replay = attempt.replay
-    found = next((one for one in replay.carried if one.name == call.name and call.can_reuse(one)), None)
-    if found is not None:
-        replay.carried = tuple(one for one in replay.carried if one is not found)
-    return found
 
 
 def reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
     """Continue a request of the previous chapter at a position."""
     assert carried.begun is not None
     request_id = decode(carried.begun.value)["requestId"]
-    decision = transaction.apply(attempt.key, c.ReuseRequest(attempt.epoch, request_id, position, mark))
+    decision = transaction.apply(attempt.claim.key, c.ReuseRequest(attempt.claim.epoch, request_id, position, mark))
     # A query for the newest request at this position must not find one of an earlier chapter.
-    transaction.execute("leave_requests", attempt.key, position)
+    transaction.execute("leave_requests", attempt.claim.key, position)
     return decision

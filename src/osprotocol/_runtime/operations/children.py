@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
@@ -14,44 +13,42 @@ from osprotocol._lifecycle.completion import cancel_for_children
 from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.arguments import MARK, WHOLE, Arguments, arguments_digest
+from osprotocol._runtime.calls.compare import is_same_input
+from osprotocol._runtime.calls.describe import Arguments, OperationCall, child_digest, old_child_digest
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.child_outcomes import WITHDRAWN, lost_outcome, outcome_of, read_outcomes, request_outcome
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.lookups import find
-from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
+from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
 from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.marks import LOST
+from osprotocol._runtime.operations.child_outcomes import (
+    WITHDRAWN,
+    lost_outcome,
+    outcome_of,
+    read_outcomes,
+    request_outcome,
+)
 from osprotocol._runtime.operations.doubts import ask_before_start
-from osprotocol._runtime.operations.large import fetch, fetched
+from osprotocol._runtime.operations.lookups import fetch, fetched, find
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.reuse import take_reusable
+from osprotocol._runtime.operations.matching import check_recorded, load, take_reusable
 from osprotocol._runtime.records import Previous, Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
-from osprotocol._store.transaction import Operation
+from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._values.annex import without_annex
-from osprotocol._values.identity.content import Content, as_json
-from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.json import decode, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field
 from osprotocol.errors import (
     ChildFailedError,
     InvalidOptionError,
     InvalidTransitionError,
-    InvalidValueError,
     LimitExceededError,
     RecordedTraceback,
 )
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
-
-if TYPE_CHECKING:
-    from osprotocol._store.transaction import Change, Transaction
 
 
 class RunCall(OperationCall):
@@ -101,9 +98,8 @@ class _ChildCall(RunCall):
 
     def is_first_release(self, recorded: Recorded) -> bool:
         """Return whether a record is the one that the first release wrote for this call."""
-        return self.attempt.state.is_from_first_release and recorded.digest == first_release.child_digest(
-            without_annex(self.data)
-        )
+        is_old = self.attempt.claim.state.is_from_first_release
+        return is_old and recorded.digest == first_release.child_digest(without_annex(self.data))
 
     def load(self, outcome: str) -> object:
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
@@ -126,23 +122,23 @@ class _ChildCall(RunCall):
         """Let a race wait only for the cleanup time if its loser's cleanup needs attention, which may take days."""
         attempt = self.attempt
         held = next((one for one in attempt.replay.held_children if self.id in (one.value or "")), None)
-        if held is not None and self.position in attempt.answers and self.branch.has_lost:
+        if held is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
             entry = self.entry("child.completed", lost_outcome(self.id))
-            until = held.at + stragglers.cleanup_us(attempt)
-            attempt.agenda.add_timer(until, attempt.state.paused_us, held.number, self.branch, self.wait, entry)
+            until = held.at + attempt.cancellation.cleanup_us()
+            attempt.agenda.add_timer(until, attempt.claim.state.paused_us, held.number, self.branch, self.wait, entry)
 
     def finish(self, outcome: str | None) -> None:
         """Deliver the outcome, if there is one and the code still waits for it."""
         attempt = self.attempt
         if outcome is not None and needs_loading(outcome):
             fetch(attempt, outcome, self.finish)
-        elif outcome is not None and self.position in attempt.answers and not self._is_cancelled_with_parent(outcome):
-            del attempt.answers[self.position]
+        elif outcome and self.position in attempt.scheduler.answers and not self._is_cancelled_with_parent(outcome):
+            attempt.scheduler.listen(self.position, None)
             event = attempt.replay.answered.pop(self.position, None)
             if event is not None and self.id in (event.value or ""):
                 moment = Moment(event.at, event.number)
             else:  # it ended during an earlier attempt, or the event has not reached this process yet
-                moment = Moment(attempt.worker.clock.now(), attempt.seen + 1)
+                moment = Moment(attempt.worker.clock.now(), attempt.claim.seen + 1)
             attempt.agenda.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
 
     def _is_cancelled_with_parent(self, outcome: str) -> bool:
@@ -150,14 +146,12 @@ class _ChildCall(RunCall):
 
         A queued child run ends in the commit that cancels its parent.
         """
-        attempt = self.attempt
-        is_due = attempt.state.cancel == "cancelling" and not attempt.cancel_delivered
-        return is_due and decode(outcome)["status"] == "cancelled"
+        return "cancel" in self.attempt.gate.holds and decode(outcome)["status"] == "cancelled"
 
     def withdraw(self) -> None:
         """Cancel the child run, whose outcome is no longer needed."""
         attempt = self.attempt
-        cancel = c.Cancel(f"run:{attempt.id}", WITHDRAWN, following=True)
+        cancel = c.Cancel(f"run:{attempt.claim.id}", WITHDRAWN, following=True)
 
         def begin(transaction: Transaction) -> None:
             # The start may be part of this transaction: it has set the key by now, and `find` would not see it.
@@ -172,51 +166,22 @@ class _ChildCall(RunCall):
         """Use the outcome of the previous child run, because that run cannot be continued."""
 
         def on_outcome(outcome: str | None) -> None:
-            if outcome is None or error.run_id != run_id:
-                self.attempt.throw(self.wait, error)  # it is still running, or it or a child of it was deleted
+            if outcome is None or error.run_id != run_id:  # it is still running, or it or a child of it was deleted
+                self.attempt.scheduler.throw(self.wait, error)
                 return
             self.id = run_id
             if outcome == lost_outcome(run_id) and host_of(self.position):  # this caller has not withdrawn it
                 outcome = encode({**decode(outcome), "error": None})
-            self.attempt.out.record(self.entry("child.started", encode({"runId": run_id})))
+            self.attempt.journal.record(self.entry("child.started", encode({"runId": run_id})))
             self.finish(outcome)
 
         request_outcome(self.attempt, run_id, on_outcome)
 
 
-def child_digest(workflow: Workflow[..., Any], data: bytes) -> str:
-    """Return the digest of a child run's input: of its JSON and, after `MARK`, of what the JSON omits."""
-    if not workflow.parameters.has_sets:
-        annex = data[len(without_annex(data)) :]
-        return f"{old_child_digest(data)}{MARK}{digest(annex)[:WHOLE] if annex else ''}"
-    content = Content()  # the JSON of a set has a different order in each process
-    parts = content.read(workflow.parameters.load(data)), sorted(map(repr, content.types))
-    return MARK.join(arguments_digest((part,), {}) for part in parts)
-
-
-def old_child_digest(data: bytes) -> str:
-    """Return the digest that release 62416b8 computed."""
-    return arguments_digest((without_annex(data).decode(),), {})
-
-
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Return whether the run that a record names has this input, when the current types decode both."""
-    run_id = recorded.run_id
-    stored = None if run_id is None else attempt.read(_input_of, attempt.worker.store, run_id)
-    with suppress(InvalidValueError):
-        cells = _by_cells(workflow.parameters.load(data))
-        if stored and cells and cells == _by_cells(workflow.parameters.load(*stored)):
-            return True
-        exactly = MARK in (recorded.digest or "")
-        return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
-    return False
-
-
-def _by_cells(arguments: Any) -> tuple[bytes, list[str]] | None:
-    """Return the content and the types of an input whose stored form depends on versions; None for any other."""
-    content = Content(is_portable=True)
-    text = as_json(content.read(arguments))
-    return (text, sorted(map(repr, content.types))) if content.is_restated else None
+    """Return whether the run that a record names has this input."""
+    stored = None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
+    return is_same_input(recorded, stored, workflow, data)
 
 
 def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
@@ -230,8 +195,8 @@ async def run_child(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
     """Run a child run at the next position of a branch, and return its output."""
-    if attempt.state.depth + 1 > limits.CHILD_DEPTH:
-        raise LimitExceededError("nested child runs", attempt.state.depth + 1, "CHILD_DEPTH", limits.CHILD_DEPTH)
+    if attempt.claim.state.depth + 1 > limits.CHILD_DEPTH:
+        raise LimitExceededError("nested child runs", attempt.claim.state.depth + 1, "CHILD_DEPTH", limits.CHILD_DEPTH)
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
     refuse_connection(workflow.run_options)
     if workflow.run_options.idempotency_key is not None:
@@ -241,8 +206,8 @@ async def run_child(
     recorded = check_recorded(attempt, position, child)
     if recorded is not None and recorded.completed is not None:
         ended = await fetched(attempt, branch, recorded.completed.value or "null")
-        if not attempt.replayed(branch, position):
-            await attempt.outcome(branch, position)
+        if not attempt.journal.replayed(branch, position):
+            await attempt.scheduler.outcome(branch, position)
         return _outcome(child, ended, recorded)
     if recorded is None and attempt.replay.reusable:
         await _drop_withdrawn(child, branch)
@@ -262,8 +227,8 @@ async def run_child(
     try:
         await attempt.pass_boundary(branch, durable=False)
     except asyncio.CancelledError:
-        if recorded is not None and attempt.cancel_delivered:
-            stragglers.add_child(attempt, position, child.name)
+        if recorded is not None and attempt.cancellation.is_delivered:
+            attempt.cancellation.add_child(position, child.name)
         raise
     except BranchStopped:
         if recorded is None or recorded.begun is None:
@@ -274,26 +239,26 @@ async def run_child(
             child.withdraw()
         if attempt.replay.has_passed(after(position)):
             raise  # the code continued without it
-    child.branch, child.wait = branch, Wait(loop=attempt.loop)
-    child.draws = "" if attempt.draws is None else attempt.draws.mark
+    child.branch, child.wait = branch, Wait()
+    child.draws = "" if attempt.caller.draws is None else attempt.caller.draws.mark
     begun = recorded or reusable
     previous = None if begun is None else await _find_previous(child, branch, begun)
     if not child.id:
         _start(child, previous)
-    attempt.answers[position] = child.ended
-    attempt.draining[position] = child
+    attempt.scheduler.listen(position, child.ended)
+    attempt.cancellation.set_draining(position, child)
     if begun is not None and branch.has_lost:
         attempt.agenda.withdraw(branch, child.wait)
     if begun is not None:
         child.ended({})
     try:
-        outcome = await attempt.outcome(branch, position, child.wait)
+        outcome = await attempt.scheduler.outcome(branch, position, child.wait)
     except asyncio.CancelledError:
-        if attempt.cancel_delivered:
-            stragglers.add_child(attempt, position, child.name)
+        if attempt.cancellation.is_delivered:
+            attempt.cancellation.add_child(position, child.name)
         raise
     finally:
-        attempt.draining.pop(position, None)
+        attempt.cancellation.set_draining(position, None)
     return _outcome(child, outcome or lost_outcome(child.id), recorded)
 
 
@@ -331,9 +296,9 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     how = decode(recorded.begun.value).get("repeat", "retry")
     if how == "fork":
         return Previous(previous_id, how)
-    newest = attempt.read(lambda run_id: last_successor(attempt.worker.store.here.find, run_id), previous_id)
+    newest = attempt.journal.read(lambda run_id: last_successor(attempt.worker.store.here.find, run_id), previous_id)
     if newest is not None and newest.id != previous_id:
-        previous_id, how = newest.id, how if newest.parent in (None, attempt.key) else "again"
+        previous_id, how = newest.id, how if newest.parent in (None, attempt.claim.key) else "again"
     ended = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
     if how == "retry" and ended is not None and decode(ended)["status"] == "completed":
         child.id = previous_id  # it was continued meanwhile
@@ -343,19 +308,19 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
 
 def _start(child: _ChildCall, previous: Previous | None) -> None:
     """Start the child run. It continues the run `previous`, if there is one."""
-    attempt, parent = child.attempt, child.attempt.state
+    attempt, parent = child.attempt, child.attempt.claim.state
     options = child.workflow.run_options
     start = attempt.worker.start_command(child.workflow, child.data, options)
     if parent.trace_context is not None:
         start = start._replace(trace_context=cause_here(parent))
     entry = child.entry("child.started", encode({"runId": start.id}))
-    child.id, is_cleanup = start.id, attempt.cancel_delivered
+    child.id, is_cleanup = start.id, attempt.cancellation.is_delivered
 
     def begin(transaction: Transaction) -> Any:
-        transaction.apply(attempt.key, c.Record(attempt.epoch, (entry,)))
+        attempt.claim.record_in(transaction, entry)
         state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
         child.key = state.key
-        parent_state = transaction.state(attempt.key)
+        parent_state = transaction.state(attempt.claim.key)
         # A cancel, pause or gate that came first has reached only the child runs that existed then.
         if parent_state.cancel == "cancelling" and not is_cleanup:
             transaction.apply(state.key, cancel_for_children(parent_state))
@@ -363,16 +328,15 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
             transaction.apply(state.key, pause)
 
     def on_started(operation: Operation) -> None:
-        attempt.busy -= 1
         if isinstance(operation.error, InvalidTransitionError) and previous is not None:
             child.use_previous_outcome(previous.run_id, operation.error)
         elif operation.error is not None:
-            attempt.on_write_rejected(operation.error)
-        elif attempt.runnable == 0:
+            attempt.claim.lose(operation.error)
+        elif attempt.scheduler.runnable == 0:
             attempt.pump()
 
-    attempt.busy += 1  # until the commit, it is unknown whether a child run exists that can wake this run
-    attempt.out.transact(begin, on_started)
+    # Until the commit, it is unknown whether a child run exists that can wake this run.
+    attempt.out.transact(begin, attempt.scheduler.expect(on_started, is_busy=True, for_outcome=False))
     attempt.worker.remember_options(start.id, options)
 
 

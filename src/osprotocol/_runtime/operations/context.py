@@ -16,35 +16,32 @@ from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._runtime.call_sites import Call, called
-from osprotocol._runtime.core import stragglers
-from osprotocol._runtime.core.accounting import check_before_value
-from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
-from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.draws import Draws
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.groups import BranchGroup
-from osprotocol._runtime.core.hosting import host
-from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
-from osprotocol._runtime.core.patches import Patch
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.calls.describe import OperationCall
+from osprotocol._runtime.core.attempt import Attempt, executing_attempt
+from osprotocol._runtime.core.awaitables import ContextOperation, discard
+from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import is_users
+from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
-from osprotocol._runtime.operations.fan_out import check_size, run_group
-from osprotocol._runtime.operations.large import fetched
+from osprotocol._runtime.operations.fan_out import FanOut, check_size
+from osprotocol._runtime.operations.lookups import fetched
+from osprotocol._runtime.operations.matching import check_recorded, take_reusable
 from osprotocol._runtime.operations.partial import check_finished
+from osprotocol._runtime.operations.patches import Patch
 from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
-from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.starts import start_run
 from osprotocol._runtime.operations.steps import execute_step
+from osprotocol._runtime.replay import COUNTED_DRAWS
+from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded
 from osprotocol.context import Context
@@ -66,31 +63,31 @@ class EmbeddedContext(Context):
 
     @property
     def _labels(self) -> str:
-        return self._attempt.state.labels
+        return self._attempt.claim.state.labels
 
     @property
     def _starters(self) -> tuple[str, ...]:
-        return parse_policy(self._attempt.state.policy).starters
+        return parse_policy(self._attempt.claim.state.policy).starters
 
     @property
     def id(self) -> str:
         attempt = self._attempt
-        if attempt.state.is_copied and not attempt.replay.has_read_new_id:
-            attempt.replay.has_read_new_id = True
-            attempt.worker.on_loop(warn_of_new_id, attempt)  # a step may read it, in its thread
-        return attempt.id
+        if attempt.claim.state.is_copied and not attempt.caller.has_read_new_id:
+            attempt.caller.note_new_id()
+            warn_of_new_id(attempt)
+        return attempt.claim.id
 
     @property
     def root_id(self) -> str:
-        return self._attempt.state.seed
+        return self._attempt.claim.state.seed
 
     @property
     def attempt(self) -> int:
-        return self._attempt.state.attempt
+        return self._attempt.claim.state.attempt
 
     @property
     def scheduled_at(self) -> datetime | None:
-        state = self._attempt.state
+        state = self._attempt.claim.state
         tick = tick_of(state.seed, state.labels)
         return None if tick is None else to_datetime(tick.at)
 
@@ -112,8 +109,8 @@ class EmbeddedContext(Context):
         call = OperationCall("sleep", "sleep")
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
         if recorded is not None and recorded.completed is not None:
-            if not attempt.replayed(branch, position):
-                await attempt.outcome(branch, position)
+            if not attempt.journal.replayed(branch, position):
+                await attempt.scheduler.outcome(branch, position)
             return
         if recorded is None and await take_reusable(attempt, branch, position, call) is not None:
             return
@@ -123,13 +120,13 @@ class EmbeddedContext(Context):
             until, paused, event = begun["until"], begun["paused"], recorded.begun.number
         else:
             until = (branch.ready_since or attempt.worker.clock.now()) + length * US_PER_MS
-            paused, event = attempt.state.paused_us, attempt.seen + 1
+            paused, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
             value = encode({"until": until, "paused": paused})
-            attempt.out.record(c.Entry("sleep.started", position, "sleep", str(length), None, value))
-        wait = Wait(loop=attempt.loop)
+            attempt.journal.record(c.Entry("sleep.started", position, "sleep", str(length), None, value))
+        wait = Wait()
         ended = c.Entry("sleep.completed", position, "sleep", str(length))
         attempt.agenda.add_timer(until, paused, event, branch, wait, ended)
-        await attempt.outcome(branch, position, wait)
+        await attempt.scheduler.outcome(branch, position, wait)
 
     # ---------------------------------------------------------------- gather
 
@@ -143,8 +140,8 @@ class EmbeddedContext(Context):
             for operation in operations:
                 if not asyncio.iscoroutine(operation):
                     raise WrongTaskError(f"ctx.gather with a {type(operation).__name__} that is not a coroutine")
-            group = BranchGroup(len(operations), not return_exceptions)
-            return tuple(await run_group(attempt, branch, group, operations.__getitem__, None))
+            group = FanOut(attempt, branch, len(operations), stops=not return_exceptions)
+            return tuple(await group.run(operations.__getitem__))
         finally:
             discard(operations)  # a run that unwinds does not start the rest
 
@@ -152,11 +149,11 @@ class EmbeddedContext(Context):
         return ContextOperation(self._attempt, "ctx.first", self._first, *operations)
 
     async def _first(self, attempt: Attempt, branch: Branch, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
-        group = BranchGroup(len(operations), stops=True, is_race=True)
         try:
             if not all(map(asyncio.iscoroutine, operations)) or not operations:
                 raise InvalidOptionError("ctx.first", "needs one or more operations, such as ctx.sleep(60)")
-            await run_group(attempt, branch, group, operations.__getitem__, None)
+            group = FanOut(attempt, branch, len(operations), stops=True, is_race=True)
+            await group.run(operations.__getitem__)
         finally:
             discard(operations)
         assert group.winner is not None
@@ -199,15 +196,16 @@ class EmbeddedContext(Context):
             item = values[order[number]]
             return self.run(fn, item) if isinstance(fn, Workflow) else self.step(fn, item)
 
-        attempt.map_progress.begin(len(values))
+        progress = attempt.residence.track_progress()
+        progress.begin(len(values))
         try:
-            group = BranchGroup(len(values), not (return_exceptions or finish), attempt.map_progress)
-            outcomes = await run_group(attempt, branch, group, make, max_concurrency)
+            group = FanOut(attempt, branch, len(values), stops=not (return_exceptions or finish))
+            outcomes = await group.run(make, max_concurrency, progress)
         finally:
-            attempt.map_progress.end()
+            progress.end()
         if isinstance(order, list):
             outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
-        return check_finished(attempt.id, values, outcomes) if finish else outcomes
+        return check_finished(attempt.claim.id, values, outcomes) if finish else outcomes
 
     # ----------------------------------------------------------- hosted code
 
@@ -323,17 +321,17 @@ class EmbeddedContext(Context):
         publish(self._attempt, values)
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        attempt = self._attempt
-        attempt.map_progress.is_replaced = True
-        if attempt.is_new(attempt.enter(called("ctx.report_progress"))):
-            attempt.worker.report_progress(attempt, current, total, message)
+        attempt, progress = self._attempt, self._attempt.residence.track_progress()
+        progress.replace()
+        if attempt.journal.is_new(attempt.enter(called("ctx.report_progress"))):
+            progress.store(current, total, message)
 
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
             message = _compat.pop_first("ctx.log", "message", fields)
         attempt = self._attempt
-        if attempt.is_new(attempt.enter(called("ctx.log"))):
-            attempt.worker.log(attempt, "info", str(message), None, fields)
+        if attempt.journal.is_new(attempt.enter(called("ctx.log"))):
+            attempt.claim.log("info", str(message), None, fields)
 
     # --------------------------------------------------- time and randomness
 
@@ -347,15 +345,18 @@ class EmbeddedContext(Context):
         """Return the position and the key of the next draw."""
         attempt = self._attempt
         position = attempt.enter(call).next_position()
-        draws = attempt.draws = attempt.draws or Draws(attempt)
+        draws = attempt.caller.draws or attempt.caller.begin_draws(attempt.claim.state)
+        if draws.are_counted:
+            attempt.journal.take_patch(*COUNTED_DRAWS)
         key = draws.key_at(position, kind)
         if is_users(call[1].co_filename):  # an adapter matches its own calls
-            draws.note_seen(attempt, position, kind, key)
+            is_late = attempt.journal.has_new_outcome or attempt.replay.is_past_retry
+            draws.note_seen(position, key, is_late_uuid=kind == "uuid" and is_late)
         return position, key
 
     @property
     def _seed(self) -> str:
-        state = self._attempt.state
+        state = self._attempt.claim.state
         return state.root_of_chapter or state.seed
 
     def uuid(self) -> UUID:
@@ -373,13 +374,15 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
-    check_before_value(attempt, position)
-    key = None if key == position else key
+    if (missing := attempt.replay.expected) is not None and behind([position], [missing.position]):
+        attempt.stop_if_unclaimed("it has passed that position")  # repaired code would trip over its record
+        raise Unwind
+    key, draws = None if key == position else key, attempt.caller.draws
     reusable = attempt.replay.reusable.take(position, "value", name, key)
-    if reusable is not None and reusable.position != position and not (attempt.draws and attempt.draws.unconfirmed):
+    if reusable is not None and reusable.position != position and not (draws and draws.unconfirmed):
         reusable = None
     value = make() if reusable is None else reusable.last.value or "0"
-    attempt.out.record(c.Entry("value.recorded", position, name, key, None, value))
+    attempt.journal.record(c.Entry("value.recorded", position, name, key, None, value))
     return value
 
 
@@ -393,20 +396,20 @@ async def execute(attempt: Attempt) -> Any:
     """Call the workflow's function with the run's input."""
     executing_attempt.set(attempt)
     hosting.set(None)  # the run may have been started from hosted code
-    if attempt.state.trace_context is not None:
-        enter_run(attempt.state)
+    if attempt.claim.state.trace_context is not None:
+        enter_run(attempt.claim.state)
     context = EmbeddedContext(attempt)
-    running.set(OwnCode(context, attempt.misused))
+    running.set(OwnCode(context, attempt.diagnostics.record))
     stored: str | bytes = attempt.replay.input or "null"
-    if attempt.replay.input is not None and attempt.replay.input[:1] == " ":
-        assert attempt.root is not None
-        stored = expanded(await fetched(attempt, attempt.root, attempt.replay.input))
-        attempt.replay.input = None  # the code has it now
+    root = attempt.scheduler.root
+    assert root is not None
+    if stored[:1] == " ":
+        stored = expanded(await fetched(attempt, root, attempt.replay.take_input()))
     args, kwargs = load_input(attempt, stored)
     try:
-        return await attempt.workflow.function(context, *args, **kwargs)
+        return await attempt.claim.workflow.function(context, *args, **kwargs)
     finally:
-        if attempt._map_progress is not None:
-            attempt._map_progress.flush_report()
-        if attempt.stragglers and attempt.root is not None and not attempt.unwinding:
-            await stragglers.wait_before_end(attempt, attempt.root)
+        if attempt.residence.progress is not None:
+            attempt.residence.progress.flush_report()
+        if attempt.cancellation.stragglers and not attempt.claim.is_over:
+            await attempt.cancellation.wait_before_end(root, attempt.agenda)

@@ -14,9 +14,11 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.call_sites import called
+from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations.requests import ask_call
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store import messages
@@ -24,13 +26,17 @@ from osprotocol._store.published import PUBLISHED
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.annex import notes_in
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import is_large, placeholder_for, with_last_field
+from osprotocol._values.large import is_large, with_last_field
 from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization.untyped import dump_undeclared
 from osprotocol.context import Call
 from osprotocol.errors import InvalidOptionError
 
 _NEW_CHAPTER = encode("the run began a new chapter")
+
+
+class _OpenCalls(dict[int, str]):
+    """By the number of its message, the name of each call that the code has read and not answered."""
 
 
 def publish(attempt: Attempt, values: dict[str, Any]) -> None:
@@ -40,23 +46,20 @@ def publish(attempt: Attempt, values: dict[str, Any]) -> None:
         for name, value in values.items()
     }
     for name, text in texts.items():
-        attempt.out.after_replay(name, partial(_write_state, name, text))
+        attempt.journal.after_replay(name, partial(_write_state, name, text, attempt.journal))
 
 
-def _write_state(name: str, text: str, attempt: Attempt) -> None:
+def _write_state(name: str, text: str, journal: Journal) -> None:
     secrets = notes_in(text).get(SECRETS)
     head = f'{{"schema":{encode(secrets)},"value":' if secrets else '{"value":'
-    record = with_last_field(head, _storable(attempt, text))
-    if attempt.replay.published.get(name) != record:
-        attempt.replay.published[name] = str(record)
-        attempt.out.record(c.Entry(PUBLISHED, None, name, value=record))
+    record = with_last_field(head, _storable(journal.out, text))
+    if journal.replay.published.get(name) != record:
+        journal.replay.published[name] = str(record)
+        journal.record(c.Entry(PUBLISHED, None, name, value=record))
 
 
-def _storable(attempt: Attempt, text: str) -> str:
-    if not is_large(text):
-        return text
-    attempt.worker.writer.has_large = True
-    return placeholder_for(text.encode())
+def _storable(out: WriteBuffer, text: str) -> str:
+    return out.storable(text.encode()) if is_large(text) else text
 
 
 async def wait_for_call(
@@ -64,8 +67,7 @@ async def wait_for_call(
 ) -> Call[Any]:
     """Wait for a call at the next position of a branch."""
     number, value = await ask_call(attempt, branch, name, type, timeout)
-    attempt.out.open_calls = attempt.out.open_calls or {}
-    attempt.out.open_calls[number] = name
+    attempt.local(_OpenCalls)[number] = name
     return _ReceivedCall(attempt, name, number, value)
 
 
@@ -81,20 +83,20 @@ class _ReceivedCall(Call[Any]):
 
     def _answer(self, branch: Branch, outcome: Outcome, value: Any) -> None:
         attempt, name, number = self._attempt, self._name, self._number
-        if not attempt.out.open_calls or number not in attempt.out.open_calls:
+        if number not in attempt.local(_OpenCalls):
             raise InvalidOptionError(f"call {name!r}", "is already answered; reply to it or reject it only once")
         text = dump_undeclared(value, f"answer to call {name!r}", "reply")
-        del attempt.out.open_calls[number]
+        del attempt.local(_OpenCalls)[number]
         earlier = attempt.replay.call_answers.get(number)
         if earlier is None and attempt.replay.continuing and attempt.replay.is_left_behind(branch.position):
-            attempt.out.after_replay(number, partial(_withhold_answer, name, number))
+            attempt.journal.after_replay(number, partial(_withhold_answer, name, number, attempt.out))
         elif earlier is None:
-            attempt.out.after_replay(number, partial(_write_answer, name, number, outcome, text))
+            attempt.journal.after_replay(number, partial(_write_answer, name, number, outcome, text, attempt.out))
         elif (told := decode(earlier.value)["outcome"]) not in (outcome, "ended"):
             before, now = ("a reply" if one == "replied" else "a rejection" for one in (told, outcome))
             problem = f"The caller of {name!r} has received {before}, but the code now gives {now}"
             if earlier.number < attempt.replay.retry_event:
-                attempt.worker.warn_once(attempt, f"{problem}, after a retry. The first answer stands.")
+                attempt.claim.warn_once(f"{problem}, after a retry. The first answer stands.")
             else:
                 attempt.stop_for_mismatch(Difference(f"call {number}", before, now, problem, {}))
                 raise Unwind
@@ -102,22 +104,22 @@ class _ReceivedCall(Call[Any]):
 
 def end_open_calls(attempt: Attempt) -> None:
     """Tell the callers who still wait that the chapter which read their calls is over."""
-    for number, name in (attempt.out.open_calls or {}).items():
+    for number, name in attempt.local(_OpenCalls).items():
         if number not in attempt.replay.call_answers:
-            _write_answer(name, number, "ended", _NEW_CHAPTER, attempt)
+            _write_answer(name, number, "ended", _NEW_CHAPTER, attempt.out)
 
 
-def _withhold_answer(name: str, number: int, attempt: Attempt) -> None:
-    attempt.out.require_format(SAFE_RECOVERY)  # 0.3.0 would replay this as a rejection that has become a reply
-    _write_answer(name, number, "ended", _NEW_CHAPTER, attempt)
+def _withhold_answer(name: str, number: int, out: WriteBuffer) -> None:
+    out.require_format(SAFE_RECOVERY)  # 0.3.0 would replay this as a rejection that has become a reply
+    _write_answer(name, number, "ended", _NEW_CHAPTER, out)
 
 
-def _write_answer(name: str, number: int, outcome: Outcome, text: str, attempt: Attempt) -> None:
-    answer = answer_text(number, outcome, _storable(attempt, text))
-    record = c.Record(attempt.epoch, (c.Entry(ANSWERED, None, name, value=answer),))
+def _write_answer(name: str, number: int, outcome: Outcome, text: str, out: WriteBuffer) -> None:
+    answer = answer_text(number, outcome, _storable(out, text))
+    record = c.Record(out.claim.epoch, (c.Entry(ANSWERED, None, name, value=answer),))
 
     def write(transaction: Transaction) -> None:
-        transaction.apply(attempt.key, record)
-        messages.answer_call(transaction, attempt.key, name, number, answer)
+        transaction.apply(out.claim.key, record)
+        messages.answer_call(transaction, out.claim.key, name, number, answer)
 
-    attempt.out.transact(write)
+    out.transact(write)

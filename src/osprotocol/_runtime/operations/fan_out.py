@@ -8,161 +8,158 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from functools import partial
-from typing import Any
+from typing import Any, TypeAlias
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.awaitables import ContextOperation, hosting
-from osprotocol._runtime.core.branches import BESIDE, Branch, causes_of
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.groups import BranchGroup, stop
-from osprotocol._runtime.core.hosting import host
+from osprotocol._runtime.core.awaitables import ContextOperation
+from osprotocol._runtime.core.branches import BESIDE, Branch, BranchGroup, Join, causes_of
+from osprotocol._runtime.core.groups import stop
+from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.failures import summary_of
+from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol.errors import LimitExceededError
 
 _WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
 
 
-async def run_group(
-    attempt: Attempt,
-    branch: Branch,
-    group: BranchGroup,
-    make: Callable[[int], Coroutine[Any, Any, Any]],
-    max_concurrency: int | None,
-) -> list[Any]:
-    """Start a branch for each operation of a group, wait until all have ended, and return their outcomes."""
-    size = group.left
-    check_size(size)
-    position = group.position = branch.next_position()
-    if branch.is_stopped and branch.may_clean_up and branch.code:
-        raise BranchStopped
-    waiting: deque[int] = deque()
-    slots = max_concurrency or size
+_Make: TypeAlias = Callable[[int], Coroutine[Any, Any, Any]]
 
-    def spawn(number: int) -> None:
-        coroutine = _run_branch(attempt, group, number, make, begin_next)
-        group.branches.append(attempt.spawn(coroutine, f"{position}.{number + 1}.", branch, group))
 
-    def begin(numbers: list[int], *, is_replayed: bool = False) -> None:
-        if attempt.pacer is not None or (is_replayed and len(numbers) > FEW):
+class FanOut(BranchGroup):
+    """A group at the next position of a branch, with a branch of its own for each operation."""
+
+    def __init__(self, attempt: Attempt, branch: Branch, size: int, *, stops: bool, is_race: bool = False) -> None:
+        check_size(size)
+        super().__init__(branch.next_position(), size, stops=stops, is_race=is_race)
+        self._attempt, self._branch, self._left = attempt, branch, size
+        self.outcomes: list[Any] = [None] * size
+        self._branches: list[Branch] = []
+        self._waiting: deque[int] = deque()
+        self._wait: Join | None = None
+        self._is_closed = self._is_interrupted = False
+
+    async def run(
+        self, make: _Make, max_concurrency: int | None = None, progress: MapProgress | None = None
+    ) -> list[Any]:
+        """Start the operation that `make` returns for each number, wait for all, and return their outcomes."""
+        attempt, branch, position = self._attempt, self._branch, self.position
+        if branch.is_stopped and branch.may_clean_up and branch.code:
+            raise BranchStopped
+        self._slots, self._progress = max_concurrency or self.size, progress
+        recorded, first = attempt.replay.recorded, []
+        for number in range(self.size):
+            # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
+            if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:
+                self._waiting.append(number)
+            else:
+                first.append(number)
+        self._begin(first, make, is_replayed=not attempt.replay.is_over or f"{position}.1.1" in recorded)
+        self._begin_next(make)
+        try:
+            await self._join()
+        finally:
+            # No more start. Break the reference cycle, so that the outcomes are freed once the code drops them.
+            self._branches.clear()
+            self._waiting.clear()
+            if attempt.caller.draws is not None:
+                attempt.caller.draws.join(position)
+        if self._is_interrupted and not self.is_stopped and branch.is_stopped and branch.may_clean_up:
+            raise BranchStopped
+        if self.failure is not None:
+            raise self.failure
+        return self.outcomes
+
+    def _spawn(self, number: int, make: _Make) -> None:
+        prefix = f"{self.position}.{number + 1}."
+        self._branches.append(self._attempt.spawn(self._run_branch(number, make), prefix, self._branch, self))
+
+    def _begin(self, numbers: list[int], make: _Make, *, is_replayed: bool = False) -> None:
+        if self._attempt.scheduler.pacer is not None or (is_replayed and len(numbers) > FEW):
             run = copy_context().run
-            attempt.pace(partial(run, spawn, number) for number in numbers)
+            self._attempt.scheduler.pace(partial(run, self._spawn, number, make) for number in numbers)
         else:
             for number in numbers:
-                spawn(number)
+                self._spawn(number, make)
 
-    def begin_next() -> None:
-        if group.is_stopped or group.is_closed or attempt.unwinding:
-            group.left -= len(waiting)
+    def _begin_next(self, make: _Make) -> None:
+        waiting = self._waiting
+        if self.is_stopped or self._is_closed or self._attempt.claim.is_over:
+            self._left -= len(waiting)
             waiting.clear()
         if waiting:
-            begin([waiting.popleft() for _ in range(min(len(waiting), len(waiting) - group.left + slots))])
+            free = len(waiting) - self._left + self._slots
+            self._begin([waiting.popleft() for _ in range(min(len(waiting), free))], make)
 
-    recorded, first = attempt.replay.recorded, []
-    for number in range(size):
-        # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
-        if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:
-            waiting.append(number)
-        else:
-            first.append(number)
-    begin(first, is_replayed=not attempt.replay.is_over or f"{position}.1.1" in recorded)
-    begin_next()
-    try:
-        if group.left:
-            await _join(attempt, branch, group)
-    finally:
-        # No more start. Break both reference cycles, so that the outcomes are freed once the code drops them.
-        group.branches.clear()
-        waiting.clear()
-        begin = None  # type: ignore[assignment]
-        if attempt.draws is not None:
-            attempt.draws.join(position)
-    if group.is_interrupted and not group.is_stopped and branch.is_stopped and branch.may_clean_up:
-        raise BranchStopped
-    if group.failure is not None:
-        raise group.failure
-    return group.outcomes
-
-
-async def _run_branch(
-    attempt: Attempt,
-    group: BranchGroup,
-    number: int,
-    make: Callable[[int], Coroutine[Any, Any, Any]],
-    begin_next: Callable[[], None],
-) -> None:
-    branch = attempt.branch_here()
-    assert branch is not None
-    try:
-        if attempt.unwinding:
-            raise Unwind
-        operation = make(number)
-        if not isinstance(operation, ContextOperation) or operation.name_and_arguments[0] in _WITH_CODE:
-            group.has_code = len(group.outcomes) > 1
-        if hosting.get() is not None and not isinstance(operation, ContextOperation):
-            # It may create its own tasks, like the hosted code around it.
-            operation = ContextOperation(attempt, "ctx.host", host, operation, None)
-        branch.code = None if type(operation) is ContextOperation else operation
-        group.outcomes[number] = await operation
-        if group.is_race and not group.is_stopped:
-            group.winner = number
-            stop(attempt, group)
-    except (BranchStopped, Unwind) as signal:
-        group.is_interrupted = True
-        # Release the operations that the code called and never awaited now, while that is not a misuse.
-        traceback.clear_frames(signal.__traceback__)
-        signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
-    except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
-        group.outcomes[number] = error
-        stops = isinstance(error, ChapterEnded) or (group.stops and not isinstance(error, asyncio.CancelledError))
-        if stops and not group.is_stopped:
-            group.failure = error
-            stop(attempt, group)
-        elif branch.cancelled_at or (branch.code and group.is_stopped):
-            _note_stopped_by(attempt, branch, error)
-    finally:
-        if (continuing := attempt.replay.continuing) and not isinstance(group.failure, ChapterEnded):
-            attempt.replay.continuing = tuple(at for at in continuing if not at.startswith(branch.prefix))
-        group.left -= 1
-        if group.map_progress is not None:
-            group.map_progress.count()
-        begin_next()
-        if group.left == 0 and group.wait is not None:
-            if attempt.pacer is None:
-                attempt.resolve(group.wait)
-            else:  # after the branches that are already queued to start
-                attempt.pace([partial(attempt.resolve, group.wait)])
-
-
-async def _join(attempt: Attempt, branch: Branch, group: BranchGroup) -> None:
-    cancelled: BaseException | None = None
-    while group.left:
-        group.wait = Wait(loop=attempt.loop)
-        branch.is_joining = True
+    async def _run_branch(self, number: int, make: _Make) -> None:
+        attempt = self._attempt
+        branch = attempt.scheduler.branch_here()
+        assert branch is not None
         try:
-            await attempt.wait_on(branch, group.wait)
-        except asyncio.CancelledError as error:
-            cancelled = error
-            group.is_closed = True
-            for other in group.branches:
-                attempt.cancel_branch(other)
+            if attempt.claim.is_over:
+                raise Unwind
+            operation = make(number)
+            if not isinstance(operation, ContextOperation) or operation.name_and_arguments[0] in _WITH_CODE:
+                self.has_code = self.size > 1
+            if hosting.get() is not None and not isinstance(operation, ContextOperation):
+                # It may create its own tasks, like the hosted code around it.
+                operation = ContextOperation(attempt, "ctx.host", host, operation, None)
+            if type(operation) is not ContextOperation:
+                branch.run_code(operation)
+            self.outcomes[number] = await operation
+            if self.is_race and not self.is_stopped:
+                self.winner = number
+                stop(attempt, self)
+        except (BranchStopped, Unwind) as signal:
+            self._is_interrupted = True
+            # Release the operations that the code called and never awaited now, while that is not a misuse.
+            traceback.clear_frames(signal.__traceback__)
+            signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
+        except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
+            self.outcomes[number] = error
+            stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
+            if stops and not self.is_stopped:
+                self.failure = error
+                stop(attempt, self)
+            elif branch.cancelled_at or (branch.code and self.is_stopped):
+                self._note_stopped_by(branch, error)
         finally:
-            branch.is_joining = False
-    if cancelled is not None:
-        raise cancelled
+            if (continuing := attempt.replay.continuing) and not isinstance(self.failure, ChapterEnded):
+                attempt.replay.set_continuing(at for at in continuing if not at.startswith(branch.prefix))
+            self._left -= 1
+            if self._progress is not None:
+                self._progress.count()
+            self._begin_next(make)
+            if self._left == 0 and self._wait is not None:
+                if attempt.scheduler.pacer is None:
+                    attempt.scheduler.resolve(self._wait)
+                else:  # after the branches that are already queued to start
+                    attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._wait)])
 
+    async def _join(self) -> None:
+        cancelled: BaseException | None = None
+        while self._left:
+            self._wait = Join()
+            try:
+                await self._attempt.scheduler.wait_on(self._branch, self._wait)
+            except asyncio.CancelledError as error:
+                cancelled = error
+                self._is_closed = True
+                for other in self._branches:
+                    self._attempt.scheduler.cancel_branch(other)
+        if cancelled is not None:
+            raise cancelled
 
-def _note_stopped_by(attempt: Attempt, branch: Branch, error: BaseException) -> None:
-    """Handle the error with which the code of a stopped branch ends. Its group does not raise it."""
-    group = branch.group
-    group.is_interrupted = True
-    traceback.clear_frames(error.__traceback__)  # as for `BranchStopped`
-    if group.failure is not None and not group.is_race:
-        vars(group.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(group.failure)}))
-    if branch.cancelled_at and isinstance(error, Exception):
-        attempt.worker.warn_once(attempt, f"the cleanup of a stopped branch failed: {summary_of(error)}")
+    def _note_stopped_by(self, branch: Branch, error: BaseException) -> None:
+        """Handle the error with which the code of a stopped branch ends. Its group does not raise it."""
+        self._is_interrupted = True
+        traceback.clear_frames(error.__traceback__)  # as for `BranchStopped`
+        if self.failure is not None and not self.is_race:
+            vars(self.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(self.failure)}))
+        if branch.cancelled_at and isinstance(error, Exception):
+            self._attempt.claim.warn_once(f"the cleanup of a stopped branch failed: {summary_of(error)}")
 
 
 def check_size(size: int) -> None:

@@ -2,13 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-from osprotocol._lifecycle import commands as c
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._store.transaction import Transaction
+from osprotocol._runtime.core.attempt import Attempt
 
 _is_interrupted = False
 
@@ -26,11 +20,5 @@ def is_worker_stopping(attempt: Attempt) -> bool:
 
 def release_run(attempt: Attempt) -> None:
     """Release the run to the next worker, which executes its unfinished steps again."""
-    worker, key = attempt.worker, attempt.key
-
-    def release(transaction: Transaction) -> None:
-        decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))
-        worker.left[key] = decision.state.event
-
-    attempt.out.transact(release)
-    attempt.leave(None)
+    attempt.out.transact(attempt.claim.hand_over)
+    attempt.residence.leave(None)

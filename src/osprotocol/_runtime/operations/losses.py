@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._values.serialization.losses import check_losses
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._values.serialization.roundtrip import Loss
+from osprotocol._values.serialization.roundtrip import Loss
 
 
 def report_losses(
@@ -19,5 +15,5 @@ def report_losses(
     Raises:
         InvalidValueError: `strict` is set or the run's workflow is strict, or an input would lose an excluded field.
     """
-    for text in check_losses(what, losses, is_input=is_input, strict=strict or attempt.workflow.strict):
-        attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
+    for text in check_losses(what, losses, is_input=is_input, strict=strict or attempt.claim.workflow.strict):
+        attempt.claim.warn_once(text)

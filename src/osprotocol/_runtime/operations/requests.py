@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import calls
@@ -32,23 +32,21 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
-from osprotocol._runtime.arguments import Arguments, arguments_digest, shown
+from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, shown
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.lookups import find, look_up
-from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
-from osprotocol._runtime.operations.chapters import reuse_request, take_carried
-from osprotocol._runtime.operations.large import fetch, fetched
-from osprotocol._runtime.operations.reuse import take_reusable
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.operations.chapters import reuse_request
+from osprotocol._runtime.operations.lookups import fetch, fetched, find, look_up
+from osprotocol._runtime.operations.matching import check_recorded, load, take_reusable
 from osprotocol._runtime.records import Recorded, describe
 from osprotocol._runtime.replay import RUN
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store import decisions, messages
-from osprotocol._store.transaction import Operation
+from osprotocol._store.interface import Reader
+from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._text.changes import conversions_between, summary
 from osprotocol._values.annex import annex_for, annex_of, annex_of_field, notes_in
 from osprotocol._values.attachments import WithFiles
@@ -67,10 +65,6 @@ from osprotocol.errors import (
 from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval
-
-if TYPE_CHECKING:
-    from osprotocol._store.interface import Reader
-    from osprotocol._store.transaction import Change, Transaction
 
 ACCEPT = "accept"
 _AS_GIVEN = "given"
@@ -131,6 +125,10 @@ class _RequestCall(OperationCall):
         rules = (offered.digest or "").partition(".")[2]  # empty in version 0.1, whose one digest covers the rules too
         return rules in ("", arguments_digest(self.rules, {})) and super().can_reuse(offered)
 
+    def continues(self, carried: Recorded) -> bool:
+        """Return whether it is a request of the previous chapter."""
+        return carried.name == self.name and self.can_reuse(carried)
+
     def may_replace(self, tentative: Recorded) -> bool:
         """A question may be asked anew. A wait for another message, or an input for a rejection, would drop it."""
         if tentative.kind != "request":
@@ -157,12 +155,12 @@ class _RequestCall(OperationCall):
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
         """Open the request."""
-        return transaction.apply(self.attempt.key, command)
+        return transaction.apply(self.attempt.claim.key, command)
 
     def withdraw(self) -> None:
         """Withdraw the request. An answer that arrived meanwhile is noted as unused."""
-        command = c.Withdraw(self.attempt.epoch, self.position)
-        self.attempt.out.transact(partial(decisions.withdraw, key=self.attempt.key, command=command))
+        command = c.Withdraw(self.attempt.claim.epoch, self.position)
+        self.attempt.out.transact(partial(decisions.withdraw, key=self.attempt.claim.key, command=command))
 
     def on_branch_stopped(self, branch: Branch) -> None:
         """Withdraw the request of a stopped branch. If the chapter ends, keep it for the same call in the next."""
@@ -182,8 +180,8 @@ class _RequestCall(OperationCall):
     def reopen(self, request: RequestState, problems: Iterable[tuple[str, str]]) -> None:
         """Reopen the request, because its answer passed the schema but the type rejects it."""
         reason = "; ".join(f"{path}: {message}" for path, message in problems)
-        self.attempt.activate()
-        self.reject_answer(request, c.RefuseAnswer(self.attempt.epoch, request.id, reason))
+        self.attempt.residence.activate()
+        self.reject_answer(request, c.RefuseAnswer(self.attempt.claim.epoch, request.id, reason))
 
     def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
         """Reject the answer, so that the request can be answered again."""
@@ -251,15 +249,15 @@ class _ApprovalCall(_RequestCall):
     def command(self, key: int) -> c.OpenRequest:
         attempt, message = self.attempt, self.text[0]
         return approval_request(
-            key, attempt.epoch, self.position, message, self.config, self.shown, editable=self.editable
+            key, attempt.claim.epoch, self.position, message, self.config, self.shown, editable=self.editable
         )
 
     def before_opening(self) -> None:
         if isinstance(self.shown, WithFiles):
-            self.attempt.worker.writer.has_large = True
+            self.attempt.worker.writer.expect_large()
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        return decisions.open_approval(transaction, self.attempt.key, command, self._is_kept)
+        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept)
 
     def _is_kept(self, request_id: str) -> bool:
         rejections = (one.begun for one in list(self.attempt.replay.recorded.values()) if one.is_denied)
@@ -275,7 +273,7 @@ class _ApprovalCall(_RequestCall):
                 return None
             if self.editable.has_type:
                 self._warn_of_conversions(request, value)
-        approval = approval_of(request_of(request, attempt.id, attempt.workflow.name))
+        approval = approval_of(request_of(request, attempt.claim.id, attempt.claim.workflow.name))
         annex = annex_of(payload_of(request))
         if self.editable is not None and self.editable.is_validated_twice:
             annex = annex_for(notes_in(annex) | {_AS_GIVEN: True})
@@ -289,7 +287,7 @@ class _ApprovalCall(_RequestCall):
             return  # it is no longer a valid payload, so there is nothing to compare
         if changes := conversions_between(decode(request.answer), converted, decode(request.schema) or {}):
             text = f"the type in edit= converted what was approved in request {request.id} into something else"
-            self.attempt.worker.warn_once(self.attempt, f"{text}: {summary(changes, most=10)}")
+            self.attempt.claim.warn_once(f"{text}: {summary(changes, most=10)}")
 
     def value(self, outcome: str) -> Any:
         """Return the approved value as its type. If the request was not editable then, that is the payload."""
@@ -347,7 +345,7 @@ class _InputCall(_RequestCall):
         return None if decode(outcome)["expired"] else self.codec.load(value_in(outcome, "value"))
 
     def command(self, key: int) -> c.OpenRequest:
-        request = input_request(key, self.attempt.epoch, self.position, self.text[0], self.codec, self.timeout_ms)
+        request = input_request(key, self.attempt.claim.epoch, self.position, self.text[0], self.codec, self.timeout_ms)
         return request if self.config is None else request._replace(**eligibility_fields(self.config))
 
     def outcome_of(self, request: RequestState) -> str | None:
@@ -372,15 +370,22 @@ class _InputCall(_RequestCall):
         return is_checked_later or not problems_in(decode(request.answer), self.codec.schema(), Strictness.TYPE)
 
 
+class _MessageCursors:
+    """By topic, the last message that this pass has consumed. The dict is replaced when a message is put back."""
+
+    def __init__(self) -> None:
+        self.by_topic: dict[str, int] = {}
+
+
 class _MessageCall(_InputCall):
     """One call of `ctx.wait_for_message`."""
 
     message_cursors: dict[str, int] | None = None
-    """`Replay.message_cursors` when the request was opened. It is replaced, and unused, once a message is put back."""
+    """Those of the pass when the request was opened."""
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         """Also match the source's key in a fork: a message without a key is addressed by the run's id."""
-        parts, state = super().differing(recorded), self.attempt.state
+        parts, state = super().differing(recorded), self.attempt.claim.state
         if parts is not None and parts.keys() == {"payload"} and recorded.completed is not None:
             return None if self.text[1] == state.root_of_keys != state.seed else parts
         return parts
@@ -391,39 +396,35 @@ class _MessageCall(_InputCall):
 
     def command(self, key: int) -> c.OpenRequest:
         name, topic = self.text[0], topic_of(*self.text)
-        return message_request(key, self.attempt.epoch, self.position, name, topic, self.codec, self.timeout_ms)
+        return message_request(key, self.attempt.claim.epoch, self.position, name, topic, self.codec, self.timeout_ms)
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        attempt, replay = self.attempt, self.attempt.replay
-        after = replay.message_cursors.get(command.topic or "", 0)
+        attempt, replay, cursors = self.attempt, self.attempt.replay, self.attempt.local(_MessageCursors)
+        after = cursors.by_topic.get(command.topic or "", 0)
         is_first = not replay.retry_event and self.position not in replay.recorded
-        if messages.wait_for(transaction, attempt.key, command, after, is_first=is_first):
-            replay.message_cursors = {}
-        self.message_cursors = replay.message_cursors
+        if messages.wait_for(transaction, attempt.claim.key, command, after, is_first=is_first):
+            cursors.by_topic = {}
+        self.message_cursors = cursors.by_topic
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:
         if self.message_cursors is not None and request.topic is not None and moment.message:
             self.message_cursors[request.topic] = moment.message  # messages are delivered in order
 
     def withdraw(self) -> None:
-        attempt, command = self.attempt, c.Withdraw(self.attempt.epoch, self.position)
+        attempt, command = self.attempt, c.Withdraw(self.attempt.claim.epoch, self.position)
 
         def stop(transaction: Transaction) -> None:
-            if messages.stop_waiting(transaction, attempt.key, command):
-                attempt.replay.message_cursors = {}
+            if messages.stop_waiting(transaction, attempt.claim.key, command):
+                attempt.local(_MessageCursors).by_topic = {}
 
         attempt.out.transact(stop)
 
     def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
         attempt = self.attempt
-
-        def on_skipped(_: Operation) -> None:
-            attempt.pending_lookups -= 1
-            attempt.pump()
-
-        attempt.pending_lookups += 1  # the next message may already be stored
+        # The next message may already be stored.
+        done = attempt.scheduler.expect(lambda _: attempt.pump(), is_busy=False, for_outcome=True)
         attempt.out.transact(
-            lambda transaction: messages.skip_invalid(transaction, attempt.key, request, command), on_skipped
+            lambda transaction: messages.skip_invalid(transaction, attempt.claim.key, request, command), done
         )
 
 
@@ -445,7 +446,7 @@ async def ask_approval(
     attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
 ) -> Approval:
     """Ask for an approval at the next position of a branch."""
-    if not attempt.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
+    if not attempt.claim.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
     shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
@@ -486,7 +487,7 @@ async def ask_message(
     codec: Codec[Any] = Codec(type, f"message {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
-    text = check_name(name, "message name"), attempt.state.root_of_keys if key is None else str(key)
+    text = check_name(name, "message name"), attempt.claim.state.root_of_keys if key is None else str(key)
     return await _ask_value(
         branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
     )
@@ -497,7 +498,7 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
     codec: Codec[Any] = Codec(type, f"call {name!r}")
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
-    text = check_name(name, "call name") + calls.SUFFIX, attempt.state.root_of_keys
+    text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.root_of_keys
     return await _ask_value(
         branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
     )
@@ -508,7 +509,7 @@ async def _ask_value(branch: Branch, call: _InputCall) -> Any:
     value = await _ask(branch, call)
     outcome = decode(value)
     if outcome["expired"]:
-        expired = InputExpiredError(outcome.get(RUN, attempt.id), prompt, call.timeout_ms)
+        expired = InputExpiredError(outcome.get(RUN, attempt.claim.id), prompt, call.timeout_ms)
         if call.is_from_first_release:
             first_release.restore_text(expired)
         expired.__osp_position__ = call.position  # type: ignore[attr-defined]
@@ -520,12 +521,12 @@ async def _ask(branch: Branch, call: _RequestCall) -> str:
     """Open a request or replay it, wait until it closes, and return its outcome as the journal stores it."""
     outcome = await _outcome_of(branch, call)
     if branch.is_stopped:  # another branch finished or failed while the outcome waited for its turn
-        account_for_unread(call.attempt, call.position)
+        account_for_unread(call.attempt.journal, call.position, call.attempt.stop_for_mismatch)
         call.on_branch_stopped(branch)
         raise BranchStopped
     attempt = call.attempt
-    if call.config is not None and (attempt.state.attempt > 1 or attempt.state.origin is not None):
-        recorded = None if call.position in attempt.replaced else attempt.replay.recorded.get(call.position)
+    if call.config is not None and (attempt.claim.state.attempt > 1 or attempt.claim.state.origin is not None):
+        recorded = None if call.position in attempt.matcher.replaced else attempt.replay.recorded.get(call.position)
         if recorded is not None and recorded.begun is not None and may_be_unread(attempt.replay, recorded):
             attempt.out.transact(partial(decisions.note_used, request_id=decode(recorded.begun.value)["requestId"]))
     return outcome
@@ -536,8 +537,8 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
     recorded = check_recorded(attempt, position, call)
     if recorded is not None and recorded.completed is not None:
         outcome = await fetched(attempt, branch, recorded.completed.value or "null")
-        if not attempt.replayed(branch, position):
-            await attempt.outcome(branch, position)
+        if not attempt.journal.replayed(branch, position):
+            await attempt.scheduler.outcome(branch, position)
         return outcome
     mark = (recorded and recorded.digest) or call.mark()
     reusable = await take_reusable(attempt, branch, position, call) if recorded is None else None
@@ -545,11 +546,11 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
         return reusable.completed.value or "null"
     if position not in attempt.replay.recorded and call.config is not None:
         # Check only new requests: an approval stays valid when its approver retries the run.
-        check_config(call.config, parse_policy(attempt.state.policy).starters)
+        check_config(call.config, parse_policy(attempt.claim.state.policy).starters)
     try:
         await attempt.pass_boundary(branch, durable=False)
     except BranchStopped:
-        pending = _newest_in_state(attempt.state, position)
+        pending = _newest_in_state(attempt.claim.state, position)
         is_unread = recorded is not None and branch.ended_chapter is not None
         closed = attempt.replay.answered.get(position)
         has_message = closed is not None and "message" in decode(closed.value)
@@ -563,23 +564,23 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
         if call.config is not None:
             check_config(call.config)
         recorded = attempt.replay.recorded[position]
-        replaced = await find(attempt, branch, partial(_read_newest, attempt.key, position))
+        replaced = await find(attempt, branch, partial(_read_newest, attempt.claim.key, position))
         if replaced is None or not call.is_settled_by(recorded, replaced):
             recorded = None
-    carried = take_carried(attempt, call) if recorded is None and replaced is None else None
-    wait = Wait(loop=attempt.loop)
+    carried = attempt.replay.take_carried(call.continues) if recorded is None and replaced is None else None
+    wait = Wait()
 
     def take(request: RequestState) -> None:
-        value = call.outcome_of(request) if position in attempt.answers else None
+        value = call.outcome_of(request) if position in attempt.scheduler.answers else None
         if value is not None:
-            attempt.answers.pop(position, None)
+            attempt.scheduler.listen(position, None)
             entry = c.Entry("request.completed", position, kind, mark, None, value)
             moment = _moment_of(attempt, position, request)
             call.before_delivery(request, moment)
             attempt.agenda.add(moment, branch, wait, entry, value)
 
     def on_answered(request: RequestState | None) -> None:
-        if request is None or request.status in ("open", "cancelled") or position not in attempt.answers:
+        if request is None or request.status in ("open", "cancelled") or position not in attempt.scheduler.answers:
             return
         if request.answer is not None and needs_loading(request.answer):
             fetch(attempt, request.answer, lambda answer: take(request._replace(answer=answer)))
@@ -591,7 +592,7 @@ async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
             return reuse_request(transaction, attempt, carried, position, mark)
         command = call.command(transaction.next_request_key())
         if replaced is not None:
-            decisions.withdraw(transaction, attempt.key, c.Withdraw(attempt.epoch, position))
+            decisions.withdraw(transaction, attempt.claim.key, c.Withdraw(attempt.claim.epoch, position))
             command = command._replace(auto_approve=command.auto_approve and replaced.status != "rejected")
             if replaced.responses != "[]":
                 command = command._replace(message=f"the question has changed; it was {replaced.prompt!r}")
@@ -617,45 +618,40 @@ async def _wait_for_answer(
     begin: Callable[[Transaction], Any],
 ) -> Any:
     def on_opened(operation: Operation) -> None:
-        attempt.pending_lookups -= 1
         if isinstance(operation.error, StoreError | FencedError):
-            attempt.on_write_rejected(operation.error)
-        elif isinstance(operation.error, InvalidTransitionError) and not attempt.cancel_delivered:
+            attempt.claim.lose(operation.error)
+        elif isinstance(operation.error, InvalidTransitionError) and not attempt.cancellation.is_delivered:
             pass  # a cancel came first, and is delivered to this wait
         elif operation.error is not None:
-            attempt.throw(wait, operation.error)
-        elif not attempt.unwinding:
+            attempt.scheduler.throw(wait, operation.error)
+        elif not attempt.claim.is_over:
             on_answered(getattr(operation.result, "reply", None))  # a carried request may be decided already
         attempt.pump()
 
-    newest = partial(_read_newest, attempt.key, position)
+    newest = partial(_read_newest, attempt.claim.key, position)
 
     def on_closed(changes: Mapping[int, Change]) -> None:
-        request = _newest_in_state(attempt.state, position)
+        request = _newest_in_state(attempt.claim.state, position)
         if request is None:
             look_up(attempt, newest, on_answered)
         else:
             on_answered(request)
 
-    existing = _newest_in_state(attempt.state, position) if is_opened else None
+    existing = _newest_in_state(attempt.claim.state, position) if is_opened else None
     if is_opened and (existing is None or existing.status != "open"):
         existing = await find(attempt, branch, newest)
         if branch.is_stopped:
             raise BranchStopped
     if not is_opened:
         # Checked here, where the error cannot arrive after the run has left memory.
-        check_open_request_limit(attempt.id, attempt.awaited_requests)
-    attempt.answers[position] = on_closed
-    attempt.awaited_requests += 1
-    try:
-        if existing is None or existing.status == "cancelled":
-            attempt.pending_lookups += 1  # a message may already be stored
-            attempt.out.transact(begin, on_opened)
-        else:
-            on_answered(existing)
-        return await attempt.outcome(branch, position, wait)
-    finally:
-        attempt.awaited_requests -= 1
+        check_open_request_limit(attempt.claim.id, attempt.scheduler.awaited_requests)
+    attempt.scheduler.listen(position, on_closed)
+    if existing is None or existing.status == "cancelled":
+        # A message may already be stored.
+        attempt.out.transact(begin, attempt.scheduler.expect(on_opened, is_busy=False, for_outcome=True))
+    else:
+        on_answered(existing)
+    return await attempt.scheduler.outcome(branch, position, wait, is_request=True)
 
 
 async def ask_attention(
@@ -671,18 +667,18 @@ async def ask_attention(
 
     Return None to execute it, the JSON of a substitute result, or `ACCEPT` and the digest of a reusable record.
     """
-    text, is_cleanup = encode(payload), attempt.cancel_delivered
-    wait = Wait(loop=attempt.loop)
+    text, is_cleanup = encode(payload), attempt.cancellation.is_delivered
+    wait = Wait()
 
     def begin(transaction: Transaction) -> Any:
-        if transaction.state(attempt.key).cancel == "cancelling" and not is_cleanup:
+        if transaction.state(attempt.claim.key).cancel == "cancelling" and not is_cleanup:
             return None  # a cancel came first, and is delivered to this wait
         key, digest = transaction.next_request_key(), shown_digest(prompt, text)
-        command = c.OpenRequest(attempt.epoch, key, "attention", position, prompt, text, digest)
-        return transaction.apply(attempt.key, command)
+        command = c.OpenRequest(attempt.claim.epoch, key, "attention", position, prompt, text, digest)
+        return transaction.apply(attempt.claim.key, command)
 
     def on_answered(request: RequestState | None) -> None:
-        if request is None or request.status in ("open", "cancelled") or position not in attempt.answers:
+        if request is None or request.status in ("open", "cancelled") or position not in attempt.scheduler.answers:
             return
         answer = decode(request.answer)
         action = answer.get("action") if isinstance(answer, dict) else answer
@@ -692,16 +688,16 @@ async def ask_attention(
                 value = encode(answer["value"]) + annex_of_field(request.answer or "", "value")
                 result.load(value)
             except InvalidValueError as error:
-                attempt.activate()
-                attempt.out.send(c.RefuseAnswer(attempt.epoch, request.id, str(error)))
+                attempt.residence.activate()
+                attempt.out.send(c.RefuseAnswer(attempt.claim.epoch, request.id, str(error)))
                 return
-        attempt.answers.pop(position, None)
+        attempt.scheduler.listen(position, None)
         attempt.agenda.add(_moment_of(attempt, position, request), branch, wait, None, value)
 
     try:
         answer: str | None = await _wait_for_answer(attempt, branch, position, wait, on_answered, is_opened, begin)
     except BranchStopped:
-        attempt.out.send(c.Withdraw(attempt.epoch, position))
+        attempt.out.send(c.Withdraw(attempt.claim.epoch, position))
         raise
     return answer
 
@@ -714,7 +710,7 @@ def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment
     if request.status == "expired":
         return Moment(request.expires_at or 0, int(request.id.rpartition("-")[2]), is_early=not is_recorded)
     if event is None or not is_recorded:
-        return Moment(request.closed_at or 0, attempt.seen + 1, is_early=True)
+        return Moment(request.closed_at or 0, attempt.claim.seen + 1, is_early=True)
     if "sent" in data:
         return Moment(data["sent"]["at"], data["sent"]["afterEvent"], data["message"], is_early=True)
     return Moment(event.at, event.number, data.get("message", 0))
@@ -722,7 +718,10 @@ def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment
 
 def _newest_in_state(state: RunState, position: str) -> RequestState | None:
     """Return the newest request at a position from the run's state, which has the open ones and the last closed."""
-    return next((request for request in reversed(state.requests) if request.position == position), None)
+    for request in reversed(state.requests):
+        if request.position == position:
+            return request
+    return None
 
 
 def _read_newest(run: int, position: str, reader: Reader) -> RequestState | None:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from osprotocol._runtime.core.mismatch import INPUT, Difference, load
+from osprotocol._definition.parameters import Arguments
+from osprotocol._runtime.calls.compare import INPUT, Difference
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.signals import Unwind
 from osprotocol.errors import InvalidValueError
-
-if TYPE_CHECKING:
-    from osprotocol._definition.parameters import Arguments
-    from osprotocol._runtime.core.attempt import Attempt
 
 
 def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
@@ -19,11 +18,11 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
     Raises:
         Unwind: the input does not fit, so the run is released to another worker, or asks for attention.
     """
-    state, unknown = attempt.state, dict[str, Any]()
+    state, unknown = attempt.claim.state, dict[str, Any]()
 
     def read(data: str | bytes) -> Arguments:
         nonlocal stored, unknown
-        parameters = attempt.workflow.parameters  # resolves annotations, which may fail too
+        parameters = attempt.claim.workflow.parameters  # resolves annotations, which may fail too
         try:
             return parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(data)
         except InvalidValueError as error:
@@ -34,8 +33,8 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
             return parameters.load(stored)
 
     arguments = load(attempt, INPUT, "input of the run", read, stored)
-    if attempt.workflow.parameters.has_records and not state.is_from_first_release:
-        unknown |= attempt.workflow.parameters.ignored_fields(stored, arguments)
+    if attempt.claim.workflow.parameters.has_records and not state.is_from_first_release:
+        unknown |= attempt.claim.workflow.parameters.ignored_fields(stored, arguments)
     if unknown:
         _check_unknown_fields(attempt, unknown)
     return arguments
@@ -48,9 +47,9 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
         Unwind: the run is released to another worker, or asks for attention.
     """
     replay, names = attempt.replay, ", ".join(fields)
-    has_started = bool(replay.recorded or replay.reusable or replay.undone) or attempt.state.attempt > 1
+    has_started = bool(replay.recorded or replay.reusable or replay.undone) or attempt.claim.state.attempt > 1
     would_lose = any(value is not None for value in fields.values())
-    must_ask = would_lose and not has_started and attempt.state.cancel == "none"
+    must_ask = would_lose and not has_started and attempt.claim.state.cancel == "none"
     if not replay.is_input_accepted and (must_ask or attempt.codes_elsewhere(for_input=True)):
         text = f"The input of the run has fields that the code does not know, and would lose: {names}"
         problems = [{"path": path, "message": "is not a field of its type"} for path in fields]
@@ -60,4 +59,4 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
         )
         raise Unwind
     if would_lose:
-        attempt.worker.warn_once(attempt, f"the code ignores these unknown fields of the input: {names}")
+        attempt.claim.warn_once(f"the code ignores these unknown fields of the input: {names}")

@@ -4,21 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from osprotocol._runtime.arguments import MARK, Arguments, arguments_digest, unpacked
+from osprotocol._runtime.calls.compare import Difference, Likeness
+from osprotocol._runtime.calls.describe import Arguments, arguments_digest, child_digest, old_child_digest, unpacked
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.core.mismatch import Difference
-from osprotocol._runtime.operations.children import child_digest, has_input, old_child_digest
-from osprotocol._runtime.operations.identity import Likeness, identify
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.operations.children import has_input
+from osprotocol._runtime.records import MARK, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.annex import without_annex
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.workflow import Workflow, step_definition
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.records import Recorded
 
 
 class _Item(NamedTuple):
@@ -92,7 +89,7 @@ def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], numb
 
 def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
     function, args, kwargs = unpacked(fn, (value,), {})
-    identity = identify(attempt, step_definition(function), Arguments(args, kwargs))
+    identity = attempt.caller.identify(step_definition(function), Arguments(args, kwargs))
     arguments = identity.arguments
 
     def likeness(recorded: Recorded) -> Likeness:

@@ -5,24 +5,25 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.mismatch import load
-from osprotocol._runtime.core.running_steps import RunningStep
-from osprotocol._runtime.scope import Scope
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.hosting.hosted import hosting
+from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.codec import StepCodec
 from osprotocol.workflow import running
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-
 SHARED = "$shared"
 """The key of the changes in a step's record. The result is then stored next to it."""
+
+
+class _States(dict[int, SharedState]):
+    """By their ids, the objects that steps of this pass share with its code."""
 
 
 class SharingCodec(StepCodec[Any]):
@@ -80,10 +81,10 @@ class SharingCodec(StepCodec[Any]):
 
     async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """Run the call, and return its outcome once the shared data is in the state that it had at that outcome."""
-        states_by_id = self._attempt.replay.shared
+        states_by_id = self._attempt.local(_States)
         for name, root in self._roots.items():
             self._states[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(name, root)
-            self._states[name].users += 1
+            self._states[name].enter()
         try:
             return await call()
         finally:
@@ -99,10 +100,8 @@ class SharingCodec(StepCodec[Any]):
                         del states_by_id[id(self._roots[name])]
 
     def _new_state(self, name: str, root: Any) -> SharedState:
-        attempt = self._attempt
-        scope = attempt.replay.scope or Scope(attempt.workflow.function)
-        warn = partial(attempt.worker.warn_once, attempt)
-        return SharedState(name, root, scope, is_strict=attempt.workflow.strict, warn=warn, fail=attempt.misused)
+        claim, scope, fail = self._attempt.claim, self._attempt.caller.scope, self._attempt.diagnostics.record
+        return SharedState(name, root, scope, is_strict=claim.workflow.strict, warn=claim.warn_once, fail=fail)
 
     async def _catch_up(self) -> None:
         hosted = hosting.get()

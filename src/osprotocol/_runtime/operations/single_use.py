@@ -5,13 +5,14 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any, NamedTuple
 
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.calls.describe import Identity, has_changed
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.credentials import without_renewals
-from osprotocol._runtime.operations.surroundings import has_changed
-from osprotocol._runtime.replay import IteratorUse
+from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.inspection.kinds import LIVE, base_of, is_native, kind_of
 from osprotocol._values.inspection.streams import bookmark, is_single_use, sources_of
@@ -19,19 +20,31 @@ from osprotocol._values.state.snapshots import Difference as Change
 from osprotocol._values.state.snapshots import Extent, Snapshot
 from osprotocol.errors import InvalidValueError
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.operations.identity import Identity
-
 _WATCHED_PARTS = 500
 _ADVICE = "pass a list or bytes instead, or open it in the step"
+
+
+class IteratorUse(NamedTuple):
+    """The step that last received an iterator.
+
+    Attributes:
+        iterator: returns the iterator, if it still exists.
+        is_replayed: the step was not executed here, so what it had read is still in the iterator.
+    """
+
+    iterator: Callable[[], Any]
+    step: str
+    is_replayed: bool
+
+
+class _IteratorUses(dict[int, IteratorUse]):
+    """By the id of an iterator, the step that received it in this pass."""
 
 
 def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:
     """Note that a step's result came from the journal, so that it read nothing from its iterators."""
     for source in _sources(identity):
-        attempt.replay.iterator_uses[id(source)] = IteratorUse(_reference(source), name, True)
+        attempt.local(_IteratorUses)[id(source)] = IteratorUse(_reference(source), name, True)
 
 
 def register_iterators(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
@@ -41,7 +54,7 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
         Unwind: one of them still has items that a replayed step had consumed; a person is asked.
         InvalidValueError: that would happen after a replay, and the workflow is strict.
     """
-    iterator_uses = attempt.replay.iterator_uses
+    iterator_uses = attempt.local(_IteratorUses)
     sources = _sources(identity)
     reused = [one for one in sources if id(one) in iterator_uses and iterator_uses[id(one)].iterator() is one]
     uses = [iterator_uses[id(one)] for one in reused if not identity.is_shared(one)]
@@ -58,9 +71,9 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
     if uses:
         problem = f"is an iterator that step {uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
         error = InvalidValueError(f"an argument of step {name!r}", (("$", problem),))
-        if attempt.workflow.strict:
+        if attempt.claim.workflow.strict:
             raise error
-        attempt.worker.warn_once(attempt, str(error))
+        attempt.claim.warn_once(str(error))
     for source in sources:
         iterator_uses[id(source)] = IteratorUse(_reference(source), name, False)
 
@@ -127,7 +140,7 @@ class Originals:
             if not any(map(self._scope.reaches, holders)):
                 what = f"a {type(holders[0]).__name__} of its workflow"
                 text = f"step {name!r} has changed {what}, which a replay will not do; return it instead"
-                attempt.worker.warn_once(attempt, text)
+                attempt.claim.warn_once(text)
 
     def _matters(self, difference: Change) -> bool:
         """Return whether a change is more than a filled `cached_property` or a new connection, which come back."""

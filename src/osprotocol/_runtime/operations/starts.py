@@ -6,30 +6,25 @@ neither a crash nor a retry leaves any doubt about it.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.state import START_STEP
+from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.mismatch import check_recorded
+from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.children import RunCall, has_input
 from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.reuse import take_reusable
+from osprotocol._runtime.operations.matching import check_recorded, take_reusable
+from osprotocol._runtime.records import Recorded
+from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
-
-if TYPE_CHECKING:
-    from osprotocol._lifecycle.state import Event
-    from osprotocol._runtime.records import Recorded
-    from osprotocol._store.transaction import Operation, Transaction
 
 _KEY_MARK = "/"
 _KEY_CHARACTERS = 12
@@ -45,7 +40,7 @@ class _StartCall(RunCall):
         self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
         super().__init__(attempt, position, workflow, data)
         self.kind, self.name, self.digest = "step", START_STEP + self.name, f"{self.digest}{_KEY_MARK}{self.key_digest}"
-        self.draws = "" if attempt.draws is None else attempt.draws.mark
+        self.draws = "" if attempt.caller.draws is None else attempt.caller.draws.mark
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
@@ -83,8 +78,8 @@ async def start_run(
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
     if recorded is not None and recorded.completed is not None:
-        if not attempt.replayed(branch, call.position):
-            await attempt.outcome(branch, call.position)
+        if not attempt.journal.replayed(branch, call.position):
+            await attempt.scheduler.outcome(branch, call.position)
         return call.result_of(recorded.completed)
     recorded = recorded or await take_reusable(attempt, branch, call.position, call)
     if recorded is not None and recorded.completed is not None:
@@ -101,35 +96,35 @@ async def start_run(
     await attempt.pass_boundary(branch, durable=False)
     run_id = None if recorded is None else recorded.run_id
     outcome = await _commit(call, branch) if run_id is None else call.entry("step.completed", run_id)
-    await attempt.conclude(branch, outcome)
+    await attempt.journal.conclude(branch, outcome)
     return call.result_of(outcome)
 
 
 async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
     """Store the run together with the record of its id, and return the record of the call's outcome."""
     attempt, options = call.attempt, call.workflow.run_options
-    start, wait = attempt.worker.start_command(call.workflow, call.data, options), Wait(loop=attempt.loop)
-    if attempt.state.trace_context is not None:
-        start = start._replace(trace_context=cause_here(attempt.state))
+    start, wait = attempt.worker.start_command(call.workflow, call.data, options), Wait()
+    if attempt.claim.state.trace_context is not None:
+        start = start._replace(trace_context=cause_here(attempt.claim.state))
 
     def begin(transaction: Transaction) -> c.Entry:
-        starter = transaction.state(attempt.key)
-        if not starter.is_owned(attempt.epoch):
-            raise FencedError(attempt.id)
+        starter = transaction.state(attempt.claim.key)
+        if not starter.is_owned(attempt.claim.epoch):
+            raise FencedError(attempt.claim.id)
         try:
             run_id = attempt.worker.start_detached(transaction, call.workflow, start, starter)
         except IdempotencyConflictError as error:
             return call.entry("step.failed", {**error_info(error), "attempts": 1, "facts": error.args})
-        transaction.apply(attempt.key, c.Record(attempt.epoch, (call.entry("step.started", {"runId": run_id}),)))
+        attempt.claim.record_in(transaction, call.entry("step.started", {"runId": run_id}))
         return call.entry("step.completed", run_id)
 
     def on_committed(operation: Operation) -> None:
         if operation.error is not None:
-            attempt.on_write_rejected(operation.error)
+            attempt.claim.lose(operation.error)
         else:
-            attempt.resolve(wait, operation.result)
+            attempt.scheduler.resolve(wait, operation.result)
 
-    attempt.activate()
+    attempt.residence.activate()
     attempt.out.transact(begin, on_committed)
-    outcome: c.Entry = await attempt.wait_on(branch, wait, is_busy=True)
+    outcome: c.Entry = await attempt.scheduler.wait_on(branch, wait, is_busy=True)
     return outcome

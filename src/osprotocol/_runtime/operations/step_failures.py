@@ -8,9 +8,9 @@ from typing import Any
 
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
-from osprotocol._runtime.core.mismatch import load
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations import declared
+from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
@@ -50,9 +50,9 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     if lost:
         what = f"{type(error).__name__} of step {call.name!r}"
         text = f"{what} loses {', '.join(dict.fromkeys(lost))}, which cannot be stored; see StepCodec.dump_error"
-        if call.attempt.workflow.strict and codec is None:
+        if call.attempt.claim.workflow.strict and codec is None:
             return {**info, "type": InvalidValueError.__name__, "message": text, "terminal": True}
-        call.attempt.worker.warn_once(call.attempt, text)
+        call.attempt.claim.warn_once(text)
     return info | kept
 
 
@@ -62,7 +62,7 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     `copy` is what the step has just raised, redacted, for the log of the worker.
     """
     failure: Exception | None = None
-    options, run_id = call.definition.options, info.get(RUN, call.attempt.id)
+    options, run_id = call.definition.options, info.get(RUN, call.attempt.claim.id)
     is_old = first_release.recorded_failure(info)  # judged by the record: a new child run may have inherited it
     if is_old:
         failure = first_release.declared_error(options.raises, info)

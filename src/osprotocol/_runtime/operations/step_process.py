@@ -5,20 +5,18 @@ from __future__ import annotations
 import asyncio
 import signal
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._foundation.platform import STOP_SIGNALS
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
 from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.processes.calls import dump_call
 from osprotocol._runtime.processes.exceptions import unpack_error
 from osprotocol._runtime.processes.process import Exit
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol.errors import StepCrashedError
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.running_steps import RunningStep
-    from osprotocol._runtime.operations.step_call import StepCall
 
 _STOP_NOTICE_S = 0.25
 
@@ -76,7 +74,8 @@ async def _crash(call: StepCall, end: Exit, has_begun: bool) -> StepCrashedError
         names = {one.value: one.name for one in signal.Signals}
         reason = f"was killed by {names.get(-end.code, f'signal {-end.code}')}"
         reason += ", perhaps for lack of memory" if -end.code == signal.SIGKILL else f" ({signal.strsignal(-end.code)})"
-    error = StepCrashedError(call.attempt.id, call.name, reason if has_begun else f"{reason} before the function began")
+    reason += "" if has_begun else " before the function began"
+    error = StepCrashedError(call.attempt.claim.id, call.name, reason)
     frames = [line for line in end.fault.splitlines() if is_users(line.strip().removeprefix('File "'))]
     vars(error)[REMOTE_TRACEBACK] = "\n".join(line for line in frames if '"<string>"' not in line) or None
     return error

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from functools import partial
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.patches import take_own_patch
-from osprotocol._runtime.core.slots import Slots
-from osprotocol._runtime.core.stragglers import cleanup_clock_stopped
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.phases import PARKED
+from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.replay import KEY
@@ -34,23 +35,21 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededEr
         Unwind, BranchStopped: as `Attempt.pass_boundary`.
     """
     attempt, branch = call.attempt, call.branch
-    expires_at = attempt.state.expires_at if call.position == _FIRST_STEP[0] and _has_not_begun(attempt) else None
+    expires_at = attempt.claim.state.expires_at if call.position == _FIRST_STEP[0] and _has_not_begun(attempt) else None
     timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
-            if timer is not None and (attempt.hold or (slots is not None and not slots.free)):
-                take_own_patch(attempt, *_FIRST_STEP, _WAITS)
+            if timer is not None and (attempt.gate.is_paused or (slots is not None and not slots.free)):
+                attempt.journal.take_patch(*_FIRST_STEP, _WAITS)
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
                 return error
-            if slots is not None and not slots.take():
-                with cleanup_clock_stopped(attempt, slots):
-                    if not await slots.wait(attempt, branch):
-                        continue
+            if slots is not None and not (slots.take() or await _wait_for_slot(attempt, branch, slots)):
+                continue
             begins = False
             try:
                 if slots is not None and attempt.worker.threads.is_exhausted:
-                    attempt.update_hold(stop=True)  # the run is parked, for another worker or for later
+                    attempt.gate.hold("shutdown")  # the run is parked, for another worker or for later
                 elif begins := await _commit_start(call, may_expire=timer is not None):
                     return None
             finally:
@@ -61,39 +60,58 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededEr
             timer.cancel()
 
 
+async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool:
+    """Wait for a slot and take it. Return False, without a slot, if the step may no longer begin by then."""
+    scheduler, cancellation, running = attempt.scheduler, attempt.cancellation, attempt.worker.running
+    is_alone = cancellation.is_delivered and not (slots.has_waiting(scheduler) or running.of(attempt.claim.key))
+    with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as unless_it_begins:
+        await slots.wait(scheduler, branch)
+        unless_it_begins.callback(slots.release)
+        if attempt.gate.is_blocked(branch):
+            return False
+        if attempt.worker.liveness.is_late:
+            end = scheduler.expect(is_busy=True, for_outcome=False)
+            try:
+                await attempt.pass_boundary(branch, durable=True)
+            finally:
+                end()
+        unless_it_begins.pop_all()
+        return True
+
+
 async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
     """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
     attempt, branch = call.attempt, call.branch
     try:
         if has_waited := may_expire and _FIRST_STEP in attempt.replay.patches:
-            take_own_patch(attempt, *_FIRST_STEP, _BEGUN)
+            attempt.journal.take_patch(*_FIRST_STEP, _BEGUN)
         if call.definition.options.at_most_once:
-            attempt.out.record(entry := start_entry(call))
-            branch.starting = entry
-        if has_waited or branch.starting is not None:
+            attempt.journal.record(entry := start_entry(call))
+            attempt.out.set_starting(branch, entry)
+        if has_waited or call.definition.options.at_most_once:
             await attempt.pass_boundary(branch, durable=True, waits_if_held=False)
-            if attempt.is_blocked(branch):
+            if attempt.gate.is_blocked(branch):
                 return False
         if may_expire:
             _expire(attempt)
             attempt.replay.note_patch(*_FIRST_STEP, _BEGUN)
-        if attempt.unwinding:
+        if attempt.claim.is_over:
             raise Unwind
-        branch.starting = None
+        attempt.out.set_starting(branch, None)
         return True
     finally:
-        if not attempt.unwinding:
+        if not attempt.claim.is_over:
             attempt.out.withdraw_starts((branch,))
 
 
 def _has_not_begun(attempt: Attempt) -> bool:
     """Return whether it is certain that no worker has begun the first step of a run."""
-    replay, state = attempt.replay, attempt.state
+    replay, state = attempt.replay, attempt.claim.state
     is_first_claim = state.chapter == 1 and replay.counts["run.claimed"] == 1
     return replay.patches.get(_FIRST_STEP, _WAITS if is_first_claim else _BEGUN) == _WAITS
 
 
 def _expire(attempt: Attempt) -> None:
     """End a run whose first step has not begun, if it is too late for that."""
-    if hold_on(attempt.state, attempt.worker.clock.now()) == "expiry" and not attempt.is_parked:
-        attempt.leave(c.EndCancelled(attempt.epoch, "expired", "expiry"))
+    if hold_on(attempt.claim.state, attempt.worker.clock.now()) == "expiry" and attempt.claim.phase not in PARKED:
+        attempt.residence.leave(c.EndCancelled(attempt.claim.epoch, "expired", "expiry"))

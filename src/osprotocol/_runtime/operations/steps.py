@@ -19,43 +19,28 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.arguments import MARK, titled, unpacked
+from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
+from osprotocol._runtime.calls.describe import Arguments, copied, had_iterators, unpacked
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.mismatch import check_recorded, load
-from osprotocol._runtime.core.running_steps import RunningStep
-from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
+from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.operations.doubts import find_doubt, take_accepted, warn_of_new_id
-from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables
+from osprotocol._runtime.operations.doubts import find_doubt, warn_of_new_id
 from osprotocol._runtime.operations.interruption import is_worker_stopping, release_run
-from osprotocol._runtime.operations.large import fetched_event
+from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.matching import check_recorded, load, record_reused
 from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
-from osprotocol._runtime.operations.reuse import (
-    Match,
-    find_reusable,
-    find_undone,
-    note_divergence,
-    record_reused,
-    uncertain_call_request,
-)
-from osprotocol._runtime.operations.single_use import (
-    Bookmarks,
-    Originals,
-    has_iterators,
-    note_replayed,
-    register_iterators,
-)
-from osprotocol._runtime.operations.step_call import StepCall, copied
+from osprotocol._runtime.operations.single_use import note_replayed
+from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
 from osprotocol._runtime.operations.step_start import start_entry, wait_to_begin
-from osprotocol._runtime.operations.transactional import has_receipt_key, with_receipt
+from osprotocol._runtime.operations.transactional import add_receipt, has_receipt_key
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY, POSTPONED
@@ -64,7 +49,7 @@ from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._values.annex import LAST
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES, placeholder_for
+from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import (
     InvalidValueError,
     NotAwaitedError,
@@ -73,7 +58,7 @@ from osprotocol.errors import (
     TerminalError,
     WorkflowDefinitionError,
 )
-from osprotocol.protocol.retry import Retry, RetryLater
+from osprotocol.protocol.retry import RetryLater
 from osprotocol.workflow import running, step_definition
 
 _NOT_STARTED = object()
@@ -88,37 +73,31 @@ async def execute_step(
     """Return the result of a step: from the journal, or by executing it until it succeeds or fails for good."""
     if isinstance(fn, partial):
         inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
-        call = StepCall(attempt, branch, step_definition(inner), all_args, all_kwargs)
+        call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
         call.match_first_release(fn, args, kwargs)
     else:
-        call = StepCall(attempt, branch, step_definition(fn), args, kwargs)
+        call = StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
     arguments, definition, replay = call.arguments, call.definition, attempt.replay
     recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
     if recorded is not None and replay.reusable:
-        note_divergence(replay, call.position)
+        attempt.matcher.note_divergence(call.position)
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
-        if recorded.code is None and not definition.origin and replay.inherited_closure is None:
-            replay.inherited_closure = call.name
+        if recorded.code is None and not definition.origin and call.caller.inherited_closure is None:
+            call.caller.note_inherited_closure(call.name)
             warn_of_new_id(attempt)
         if event.value is not None and event.value[:1] == " ":
-            event = await fetched_event(attempt, branch, event)
-        if not attempt.replayed(branch, call.position):
-            await attempt.outcome(branch, call.position)
+            event = event._replace(value=await fetched(attempt, branch, event.value))
+        if not attempt.journal.replayed(branch, call.position):
+            await attempt.scheduler.outcome(branch, call.position)
         return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
-    if arguments.content is None and definition.origin and not own_variables(attempt):
-        parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
-        call.digest = f"{arguments.digest}{parts}{MARK}{definition.origin}"
-    else:
-        call.digest = call.identify().digest
-        if recorded is None and call.identify().is_restated:
-            attempt.out.require_format(STABLE_REPLAY)
-    if arguments.content is not None:
-        call.copies = copied(*call.original_arguments)
+    call.complete()
+    if recorded is None and call.identity is not None and call.identity.is_restated:
+        attempt.out.require_format(STABLE_REPLAY)
     uncertain = None
     if recorded is None and replay.reusable.by_id:
         await attempt.pass_boundary(branch, durable=False)
-        uncertain = find_reusable(replay, call.position, call.name, call.identify())
+        uncertain = attempt.matcher.find_reusable(call)
         if uncertain is not None and uncertain.likeness is Likeness.SAME:
             recorded, uncertain = uncertain.recorded, None
             replay.reusable.remove(recorded)
@@ -126,34 +105,22 @@ async def execute_step(
             if recorded.completed is not None:
                 return _replayed(call, recorded.completed)
         elif uncertain is None:
-            note_divergence(replay, call.position)
-            if find_undone(replay, call.position, call.name, call.identify()) is None:
+            attempt.matcher.note_divergence(call.position)
+            if attempt.matcher.find_undone(call) is None:
                 uncertain = await find_doubt(attempt, branch, call)
-    if recorded is not None or replay.undone.by_id or replay.displaced:
-        call.find_key(recorded)
-    if definition.title is not None:
-        recorded_title = None if recorded is None else recorded.last.title
-        call.title = recorded_title or titled(definition.title, definition.function, *call.original_arguments)
-    if recorded is not None:
-        call.digest = recorded.digest
+    if recorded is not None or replay.undone.by_id or replay.displaced or definition.title is not None:
+        call.label(recorded)
     if recorded is not None or uncertain is not None:
         outcome = await _resume(call, recorded, uncertain)
         if outcome is not None:
             return _replayed(call, outcome)
-    identity, call.identity = call.identity, None  # most steps no longer need it
-    failures = recorded.retries if recorded is not None else 0
-    if identity is not None and has_iterators(identity):
-        register_iterators(attempt, call.name, call.position, identity)
-        call.bookmarks = None if definition.options.retry is None else Bookmarks(identity)
-    is_watched = identity is not None and (identity.surroundings.watched or identity.surroundings.objects)
-    originals = Originals(identity) if identity and is_watched and not branch.has_code_beside else None
-    del identity
+    originals = None if call.identity is None else call.watch_arguments()
     try:
-        return await _execute(call, failures)
+        return await _execute(call, 0 if recorded is None else recorded.retries)
     finally:
         if attempt.out.retrying:
             attempt.out.set_retrying(call.position, None)
-        if originals is not None and not attempt.unwinding:
+        if originals is not None and not attempt.claim.is_over:
             originals.warn_of_changes(attempt, branch, call.name)
 
 
@@ -161,10 +128,7 @@ def _text_of(attempt: Attempt, data: bytes) -> str:
     """Return a result as its record stores it. A large one is committed off the event loop."""
     if data[-1:] in LAST:  # saves a call for most steps
         attempt.out.require_format_of(data)
-    if len(data) <= LARGE_BYTES:
-        return data.decode()
-    attempt.worker.writer.has_large = True
-    return placeholder_for(data)
+    return data.decode() if len(data) <= LARGE_BYTES else attempt.out.storable(data)
 
 
 def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
@@ -196,7 +160,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     if is_transactional and uncertain is None and begun is not None and begun.type == "step.started":
         return None  # its receipt tells whether it had its effect
     if uncertain is not None:
-        attempt.out.record(start_entry(call))
+        attempt.journal.record(start_entry(call))
         prompt, payload = uncertain_call_request(uncertain, position, call.name)
     else:
         prompt = (
@@ -213,54 +177,55 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
         return None
     if not answer.startswith(ACCEPT):
         entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
-        await attempt.conclude(branch, entry)
+        await attempt.journal.conclude(branch, entry)
         return entry
-    accepted = take_accepted(attempt, position, call, answer)
+    accepted = attempt.matcher.take_accepted(position, call, answer.removeprefix(ACCEPT))
     await record_reused(attempt, branch, position, accepted)
     return accepted.completed
 
 
 async def _execute(call: StepCall, failures: int) -> Any:
     if call.attempt.intercept is not None:
-        call.definition = call.attempt.intercept(call.definition)
+        call.redefine(call.attempt.intercept(call.definition))
     if call.definition.options.transaction is not None:
-        call.definition = with_receipt(call)
+        add_receipt(call)
         await call.attempt.pass_boundary(call.branch, durable=False)
-        call.attempt.out.record(start_entry(call))
+        call.attempt.journal.record(start_entry(call))
     if step_hooks and not call.definition.options.process:
-        call.definition = with_hooks(call.definition, tuple(step_hooks.values()))
+        call.redefine(with_hooks(call.definition, tuple(step_hooks.values())))
     attempt, branch, definition = call.attempt, call.branch, call.definition
     slots = None if definition.is_async else attempt.worker.threads.slots
     if definition.options.process:
-        slots, call.bookmarks = attempt.worker.processes.slots, None  # each try reads its own copy of an iterator
+        slots = attempt.worker.processes.slots
     while True:
-        is_plain = not (definition.options.at_most_once or attempt.state.expires_at or is_limited(attempt.state.policy))
+        state = attempt.claim.state
+        is_plain = not (definition.options.at_most_once or state.expires_at or is_limited(state.policy))
         is_ready = is_plain and attempt.may_begin(branch)
         if not is_ready or (slots is not None and (attempt.worker.threads.is_exhausted or not slots.take())):
             budget_error = await wait_to_begin(call, slots)
             if budget_error is not None:
                 await _fail(call, record_of_failure(call, budget_error, failures), attempt.worker.clock.now())
-        started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
+        started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancellation.is_delivered
         try:
             try:
-                if attempt.state.trace_context is None:
+                if attempt.claim.state.trace_context is None:
                     data, result = await _try(call, slots, failures + 1, started_at)
                 else:
                     try_once = partial(_try, call, slots, failures + 1, started_at)
-                    data, result = await traced_try(attempt, call.name, call.position, failures + 1, try_once)
+                    data, result = await traced_try(attempt.claim, call.name, call.position, failures + 1, try_once)
             finally:
                 if slots is not None:
                     slots.release()
                     if slots.on_step_end is not None:
-                        slots.on_step_end(attempt, started_at)
+                        slots.on_step_end(attempt.claim, started_at)
         except NotAwaitedError:
             raise  # its code misused the context: repaired code executes it again
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
-            if attempt.cancel_delivered and not is_cleanup:
+            if attempt.cancellation.is_delivered and not is_cleanup:
                 _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
             if is_worker_stopping(attempt) and not isinstance(error, StepTimedOutError):
-                if attempt.busy:  # the run is parked when its other steps have ended
-                    attempt.update_hold(stop=True)
+                if attempt.scheduler.busy:  # the run is parked when its other steps have ended
+                    attempt.gate.hold("shutdown")
                     continue
                 release_run(attempt)
                 raise Unwind from None
@@ -272,16 +237,20 @@ async def _execute(call: StepCall, failures: int) -> Any:
             copy = redacted_copy(error)
         else:
             outcome = call.entry("step.completed", _text_of(attempt, data), started_at)
-            if attempt.cancel_delivered and not is_cleanup:
+            if attempt.cancellation.is_delivered and not is_cleanup:
                 _end_cancelled(call, outcome)
-            await attempt.conclude(branch, outcome)
+            if branch.group is not None:
+                await attempt.await_turn(branch, outcome)
+            await attempt.journal.conclude(branch, outcome)
             return result
         await _fail(call, info, started_at, copy)  # outside the handler, so it has no `__context__`, as on replay
 
 
 async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: BaseException | None = None) -> NoReturn:
     """Record that the step failed, and raise the error that the workflow receives."""
-    await call.attempt.conclude(call.branch, call.entry("step.failed", encode(info), started_at))
+    outcome = call.entry("step.failed", encode(info), started_at)
+    await call.attempt.await_turn(call.branch, outcome)
+    await call.attempt.journal.conclude(call.branch, outcome)
     raise failure_of(call, info, copy)
 
 
@@ -295,7 +264,7 @@ def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     task = call.branch.task
     if task is not None and task.cancelling():
         task.uncancel()
-    raise asyncio.CancelledError(call.attempt.state.cancel_reason or "cancelled")
+    raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")
 
 
 _LATE_US = 100 * US_PER_MS
@@ -305,16 +274,16 @@ _LATE_US = 100 * US_PER_MS
 class _TryTimer:
     """The timeout of one try. It cancels the branch that waits for the step, unless that returned in time."""
 
-    def __init__(self, step: RunningStep, branch: Branch, ms: int) -> None:
+    def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: Stall) -> None:
         self.ms = ms
-        self._step, self._branch = step, branch
+        self._step, self._branch, self._blocked_s = step, branch, stall.blocked_s
         self._timer: Timer | None = None
         self._due_at, self._may_extend = 0, step.slots is None
 
     def start(self) -> None:
         """Start the timer, as the function starts."""
-        clock = self._step.run.worker.clock
-        self._branch.blocked_s = 0.0
+        clock = self._step.run.owner.clock
+        self._blocked_s[self._branch] = 0.0
         self._due_at = clock.now() + self.ms * US_PER_MS
         self._timer = clock.call_at(self._due_at, self._fire)
 
@@ -323,17 +292,17 @@ class _TryTimer:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+            del self._blocked_s[self._branch]
 
     def _fire(self) -> None:
         if self._step.returned_at is not None and self._step.returned_at <= self._due_at:
             return
-        is_own_fault = (self._branch.blocked_s or 0) * 1_000 > self.ms / 2
-        if self._may_extend and not is_own_fault and self._step.run.worker.clock.now() - self._due_at > _LATE_US:
+        is_own_fault = self._blocked_s[self._branch] * 1_000 > self.ms / 2
+        if self._may_extend and not is_own_fault and self._step.run.owner.clock.now() - self._due_at > _LATE_US:
             self._may_extend = False  # an async step cannot return while the loop is blocked
             self.start()
             return
-        self._step.timeout_error = StepTimedOutError(self._step.run_id, self._step.name, self.ms)
-        self._step.cancelled.set()
+        self._step.time_out(self.ms)
         assert self._branch.task is not None
         self._branch.task.cancel()
 
@@ -348,10 +317,10 @@ async def _try(
     args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
     if definition.options.retry is not None and call.copies is not None:
         args, kwargs = copied(args, kwargs)
-    current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
-    current.call, current.slots = (definition.function, args, kwargs), slots
+    steps, ref, given = attempt.worker.running, (call.name, call.position), (definition.function, args, kwargs)
+    current = RunningStep(steps, attempt.journal, ref, call.key, number, started_at, call.title, given, slots)
     timeout, task = definition.options.timeout, branch.task
-    timer = None if timeout is None else _TryTimer(current, branch, timeout.ms)
+    timer = None if timeout is None else _TryTimer(current, branch, timeout.ms, attempt.worker.stall)
     attempt.begin_step(branch, current)
     variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
     variables.run(running.set, current)
@@ -368,34 +337,32 @@ async def _try(
             value = value if type(value) in SCALARS else variables.run(definition.result.drain, value)
         else:
             value = await _in_thread(call, variables, args, kwargs, current)
-        if branch.is_withdrawn and not attempt.cancel_delivered:
+        if branch.is_withdrawn and not attempt.cancellation.is_delivered:
             raise Withdrawn  # the step has caught its cancellation
         return definition.result.dump(value, partial(report_losses, attempt))
     except (SystemExit, KeyboardInterrupt) as error:
         raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
     except asyncio.CancelledError as error:
-        current.cancelled.set()
-        attempt.worker.running.has_given_up = True
-        if attempt.unwinding:
+        current.give_up()
+        if attempt.claim.is_over:
             raise Unwind from None
         if task is not None and task.cancelling():
             task.uncancel()
         if current.timeout_error is not None:
             raise current.timeout_error from None
-        if attempt.cancel_delivered:
+        if attempt.cancellation.is_delivered:
             raise
         if branch.is_withdrawn:
             raise Withdrawn from None
         raise RuntimeError(f"the step cancelled itself: {error}") from error
     except Exception:
-        if branch.is_withdrawn and not attempt.cancel_delivered:
+        if branch.is_withdrawn and not attempt.cancellation.is_delivered:
             raise Withdrawn from None
         raise
     finally:
         if timer is not None:
             timer.cancel()
         attempt.end_step(branch, current)
-        current.end()
 
 
 async def _in_process(
@@ -413,7 +380,7 @@ async def _in_thread(
 ) -> Any:
     """Run a synchronous function in a thread. If the wait is cancelled, its result is recorded late and not used."""
     attempt, started_at = call.attempt, step.started_at
-    is_abandoned, is_cleanup = False, attempt.cancel_delivered
+    is_abandoned, is_cleanup = False, attempt.cancellation.is_delivered
 
     def run() -> Any:
         if is_abandoned:
@@ -441,20 +408,20 @@ async def _in_thread(
             return run()
 
     has_django = DJANGO in sys.modules
-    attempt.worker.threads.is_next_urgent = call.definition.options.timeout is not None
-    future = attempt.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
-    if attempt.state.line is not None or attempt.state.parent is not None:
-        attempt.threads[future] = call.name, call.position
-        future.add_done_callback(attempt.threads.pop)
+    if call.definition.options.timeout is not None:
+        attempt.worker.threads.hurry_next()
+    future = attempt.worker.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
+    if attempt.claim.state.line is not None or attempt.claim.state.parent is not None:
+        attempt.cancellation.watch_thread(future, step.ref)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:
         is_abandoned = True
-        attempt.worker.threads.abandon(future, attempt.id, call.name)
+        attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
         future.add_done_callback(lambda done: _record_late(call, done, started_at))
-        is_stopped = call.branch.is_withdrawn or (attempt.cancel_delivered and not is_cleanup)  # else it timed out
-        if not attempt.unwinding and (is_stopped or stragglers.has_concurrency_limit(attempt)):
-            stragglers.add_thread(attempt, call.position, call.name, future)
+        is_stopped = call.branch.is_withdrawn or (attempt.cancellation.is_delivered and not is_cleanup)  # or timed out
+        if not attempt.claim.is_over and (is_stopped or attempt.cancellation.has_concurrency_limit()):
+            attempt.cancellation.add_thread(call.position, call.name, future)
         raise
     return await released_async(variables, value) if isinstance(value, Coroutine) else value
 
@@ -478,37 +445,30 @@ def _record_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> 
 async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
     """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
     attempt, retry = call.attempt, call.definition.options.retry
-    attempt.worker.log(
-        attempt,
-        "warning",
-        f"step {call.name} failed (try {failures}): {summary_of(error)}",
-        (call.name, call.position),
-        {"traceback": trace} if trace else {},
-    )
+    text, ref = f"step {call.name} failed (try {failures}): {summary_of(error)}", (call.name, call.position)
+    attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
     if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
         return False
     if isinstance(error, RetryLater):
         delay = error.after_ms * US_PER_MS
     elif await attempt.worker.should_retry(attempt, retry.should_retry, error):
-        backoff_us = first_release.step_backoff_us if attempt.state.is_from_first_release else step_backoff_us
+        backoff_us = first_release.step_backoff_us if attempt.claim.state.is_from_first_release else step_backoff_us
         delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
         delay = max(delay, vars(error).get(NOT_BEFORE, 0))
     else:
         return False
-    if call.bookmarks is not None:
-        is_abandoned = isinstance(error, StepTimedOutError) and not call.definition.is_async
-        call.remark = call.bookmarks.rewind(is_still_reading=is_abandoned)
-        if call.remark is not None:
-            attempt.worker.log(attempt, "warning", f"step {call.name} is {call.remark}", (call.name, call.position), {})
-            return False
+    if not call.rewind(error):
+        attempt.claim.log("warning", f"step {call.name} is {call.remark}", ref)
+        return False
     until = attempt.worker.clock.now() + delay
-    data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.state.paused_us}
+    data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.claim.state.paused_us}
     if call.key is not None:
         data[KEY] = call.key
     with _retrying(call, until - delay, data):
-        attempt.out.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
-        paused_us, event = attempt.state.paused_us, attempt.seen + 1
-        await _on_retry(call, retry, error, failures)
+        attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
+        paused_us, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
+        if retry.on_retry is not None:
+            await attempt.worker.call_back(attempt.claim.key, "on_retry", retry.on_retry, error, failures)
         await _delay(call, until, paused_us, event)
     return True
 
@@ -523,20 +483,16 @@ def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[
         yield
     finally:
         attempt.out.set_retrying(call.position, None)
-    attempt.out.set_retrying(call.position, failed._replace(until=attempt.worker.clock.now() - attempt.state.paused_us))
-
-
-async def _on_retry(call: StepCall, retry: Retry, error: Exception, failures: int) -> None:
-    if retry.on_retry is not None:
-        await call.attempt.worker.call_back(call.attempt.key, "on_retry", retry.on_retry, error, failures)
+    now = attempt.worker.clock.now()
+    attempt.out.set_retrying(call.position, failed._replace(until=now - attempt.claim.state.paused_us))
 
 
 async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
     attempt = call.attempt
     if call.branch.is_stopped:
         raise BranchStopped
-    if call.branch.race is None and until + attempt.state.paused_us - paused_us <= attempt.worker.clock.now():
+    if call.branch.race is None and until + attempt.claim.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
-    wait = Wait(loop=attempt.loop)
+    wait = Wait()
     attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
-    await attempt.outcome(call.branch, call.position, wait)
+    await attempt.scheduler.outcome(call.branch, call.position, wait)

@@ -28,17 +28,16 @@ _RANDOM_PART = "#"
 def has_receipt_key(call: StepCall) -> bool:
     """Return whether an earlier try of this call was transactional. A fork has another root, and so writes again."""
     key = call.key or ""
-    return key.startswith(f"{call.attempt.state.root_of_steps}:") and _RANDOM_PART in key
+    return key.startswith(f"{call.attempt.claim.state.root_of_steps}:") and _RANDOM_PART in key
 
 
-def with_receipt(call: StepCall) -> StepDefinition:
-    """Give the call the key of its receipt, and return a definition whose function runs in the transaction."""
-    if not has_receipt_key(call):
-        call.key = f"{call.attempt.state.root_of_steps}:{call.position}{_RANDOM_PART}{random_uuid()[-12:]}"
-    definition, source = call.definition, call.definition.options.transaction
-    assert call.key is not None
+def add_receipt(call: StepCall) -> None:
+    """Give the call the key of its receipt, and a function that runs in the transaction."""
+    key, definition, source = call.key, call.definition, call.definition.options.transaction
+    if key is None or not has_receipt_key(call):
+        key = f"{call.attempt.claim.state.root_of_steps}:{call.position}{_RANDOM_PART}{random_uuid()[-12:]}"
     assert source is not None
-    receipt = Receipt(call.key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
+    receipt = Receipt(key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
     if isinstance(source, str):
         from osprotocol._runtime.receipts import with_django
 
@@ -57,7 +56,7 @@ def with_receipt(call: StepCall) -> StepDefinition:
 
         return transact(call_function)
 
-    return replace(definition, function=in_transaction)
+    call.redefine(replace(definition, function=in_transaction), key)
 
 
 def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str, Any]:

@@ -137,6 +137,11 @@ class Session:
         self.is_stopped = True
         self.process.kill()
 
+    def withhold(self) -> None:
+        """Stop the call, whose run is about to leave the worker."""
+        self.is_withheld = True
+        self.stop()
+
     def stop(self, error: BaseException | None = None) -> None:
         """Raise an error or a cancel in the function. Kill the group when that has ended, or after the cleanup time."""
         was_stopped, self.is_stopped = self.is_stopped, True

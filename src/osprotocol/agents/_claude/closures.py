@@ -10,8 +10,8 @@ from types import CellType, CodeType, FunctionType, MethodType
 from typing import Any, TypeVar
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._runtime.core.running_steps import executing_attempt
-from osprotocol._runtime.scope import Scope, cells_of
+from osprotocol._runtime.calls.describe import Scope, cells_of
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 T = TypeVar("T")
@@ -30,7 +30,7 @@ class ClosedOver:
         attempt = executing_attempt.get()
         assert attempt is not None
         self._attempt, self._has_installed = attempt, False
-        self._scope = Scope(attempt.workflow.function)
+        self._scope = Scope(attempt.claim.workflow.function)
         self._seen: dict[int, object] = {}
         self._cells: dict[str, CellType] = {}
         self._values: dict[str, Any] = {}

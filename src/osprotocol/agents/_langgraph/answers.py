@@ -22,7 +22,7 @@ from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel
 from langgraph.types import interrupt
 
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol.agents._hosted import is_hosted, setting, takes_new_path, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, TASK, intercepting, options_of, using
@@ -94,7 +94,8 @@ class Answers:
         """
         unused = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used, default=-1)
         attempt = executing_attempt.get()
-        is_retried = not is_hosted() and attempt is not None and not attempt.has_new_outcome  # perhaps with a repair
+        # A retry may come with a repair.
+        is_retried = not is_hosted() and attempt is not None and not attempt.journal.has_new_outcome
         if unused >= _ROUNDS and not is_retried:
             problem = f"asks another question each time it runs, so {unused} answers could not count; {_ADVICE}"
             raise WorkflowDefinitionError(self._name, problem) from None

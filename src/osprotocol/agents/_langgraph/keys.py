@@ -17,7 +17,8 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.errors import GraphInterrupt
 
-from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
 from osprotocol.agents._hosted import record_of, running_step, setting, takes_new_path, warn
@@ -38,7 +39,7 @@ class Visit:
 
     def __init__(self) -> None:
         attempt = executing_attempt.get()
-        self._root = "" if attempt is None else attempt.state.root_of_steps
+        self._root = "" if attempt is None else attempt.claim.state.root_of_steps
         self._executions, self._inherits = 0, False
         self.key: str | None = None
         self.is_old = False
@@ -65,7 +66,8 @@ class Visit:
             self.guard.note_effect()
             return key
 
-        step.find_key, self._record = find_key, None
+        step.use_keys(find_key)
+        self._record = None
         return step
 
     def dump(self) -> dict[str, Any]:
@@ -138,7 +140,7 @@ class Calls(BaseCallbackHandler):
                 warn(f"{text}; check that each had its effect", in_steps=True)
             return f"{visit.key}:{name}" if name and not visit.is_old else str(visit.key)
 
-        step.find_key = find_key
+        step.use_keys(find_key)
         with setting(_calls, self), setting(_call, None):
             yield
 

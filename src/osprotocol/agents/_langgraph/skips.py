@@ -11,8 +11,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._runtime.core.mismatch import Difference
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.records import Recorded
 from osprotocol.agents._hosted import warn
 
@@ -64,7 +64,7 @@ class AnswerGuard:
         asking, answers = self._asking, self.unused()
         if asking is None or self._attempt is None or not answers or _ACCEPT in asking.accepted:
             return False
-        if asking.code != self._attempt.workflow.code or _REFUSAL.search(repr(answers)):
+        if asking.code != self._attempt.claim.workflow.code or _REFUSAL.search(repr(answers)):
             return True
         warn(f"{asking.name!r} ran again, and went on without the answer to its interrupt()", in_steps=True)
         return False
@@ -78,5 +78,5 @@ class AnswerGuard:
             f"or answer 'accept' to continue without that answer."
         )
         difference = _Skipped(asking.position, f"an answer for {asking.name}", "no interrupt()", text, {}, _ACCEPT)
-        attempt.worker.on_loop(lambda: None if attempt.unwinding else attempt.stop_for_mismatch(difference))
+        attempt.worker.on_loop(lambda: None if attempt.claim.is_over else attempt.stop_for_mismatch(difference))
         raise asyncio.CancelledError("the run no longer runs here")

@@ -20,7 +20,7 @@ from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._foundation.ids import random_uuid
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.agents._hosted import StepSettings, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, RUNTIME, SEND, options_of, own_options, own_writes, using

@@ -9,7 +9,7 @@ from typing import Any
 from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolReturnPart
 from pydantic_ai.tools import RunContext
 
-from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
 from osprotocol.agents._verdicts import Verdict
 

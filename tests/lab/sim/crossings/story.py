@@ -71,7 +71,9 @@ class Crossing:
             self._patches.enter_context(mock.patch.dict(registry, clear=True))
         for name in _BATCHES:
             self._patches.enter_context(mock.patch(f"osprotocol.{name}", self._chance.choice((1, 1, 2, 3))))
-        self._patches.enter_context(mock.patch("osprotocol._runtime.core.threads.step_threads", partial(min, _THREADS)))
+        self._patches.enter_context(
+            mock.patch("osprotocol._runtime.core.pools.threads.step_threads", partial(min, _THREADS))
+        )
         self._code = Code(self.ledger, self._draw)
         world.on_commit, world.on_turn = self.ledger.committed, self._load_code
         the_disk().on_copy = self.ledger.back_up

@@ -19,9 +19,10 @@ from typing import Any
 
 from osprotocol._foundation.packages import INSTRUMENTATION, package_of
 from osprotocol._foundation.tasks import is_eager
-from osprotocol._runtime.core.awaitables import ContextOperation, hosting
+from osprotocol._runtime.calls.describe import Scope
+from osprotocol._runtime.core.awaitables import ContextOperation
+from osprotocol._runtime.core.branches import hosted_code
 from osprotocol._runtime.marks import short_digest, subject_of
-from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of
@@ -101,7 +102,7 @@ class Lineage:
                 if issubclass(type(live), Coroutine) and depth < _DEPTH:
                     data += self.arguments_of(live, depth + 1)
                 elif kind_of(live) == "object" and not self.scope.is_infrastructure(type(live).__module__):
-                    self.scope.has_new_marks |= self.scope.is_library(type(live).__module__)
+                    self.scope.note_new_marks(self.scope.is_library(type(live).__module__))
                     objects += [one for one in attributes_of(live).values() if type(one) in SCALARS]
         return data, objects
 
@@ -121,10 +122,10 @@ class _TaskFactory:
 
     def __getattr__(self, name: str) -> Any:
         # anyio bypasses a factory that has the code of the eager one.
-        return getattr(None if _is_hosted() else self.previous, name)
+        return getattr(None if is_hosted() else self.previous, name)
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
-        hosted, parent = hosting.get(), lineage.get()
+        hosted, parent = hosted_code.get(), lineage.get()
         if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
             return self._task(loop, coroutine, options)
         is_users = _is_users_task(parent.scope, sys._getframe(1))
@@ -144,13 +145,14 @@ class _TaskFactory:
             lineage.reset(token)
 
     def _task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
-        if self.previous is None or (_is_hosted() and is_eager(loop)):
+        if self.previous is None or (is_hosted() and is_eager(loop)):
             return asyncio.Task(coroutine, loop=loop, **options)
         return self.previous(loop, coroutine, **options)
 
 
-def _is_hosted() -> bool:
-    return hosting.get() is not None and isinstance(running.get(), OwnCode)
+def is_hosted() -> bool:
+    """Whether code runs here that a workflow gave to ``ctx.host``, and that is no step."""
+    return hosted_code.get() is not None and isinstance(running.get(), OwnCode)
 
 
 def _is_users_task(scope: Scope, frame: FrameType | None) -> bool:
@@ -171,7 +173,7 @@ def _is_users_task(scope: Scope, frame: FrameType | None) -> bool:
                     watcher(module)
                 break
             if frame.f_code.co_flags & _ASYNC:
-                scope.has_new_marks |= has_library
+                scope.note_new_marks(has_library)
                 return True
         frame = frame.f_back
     return False

@@ -8,23 +8,20 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import loop_s
+from osprotocol._runtime.core.claim import Claim
+from osprotocol._runtime.core.journal import Journal
 from osprotocol._store import kept_parts
 from osprotocol._store.kept_parts import Segment
-from osprotocol._store.transaction import FunctionOperation, Operation
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineClosedError
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.running_steps import RunningStep
-    from osprotocol._store.transaction import Transaction
-    from osprotocol._store.writer import Writer
 
 NUMBERS: Final = 10**9
 """A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
@@ -71,13 +68,10 @@ class StepParts:
         is_kept: the run keeps its stream, so the buffer is bounded by KEPT_STREAM_BYTES instead.
     """
 
-    __slots__ = (
-        "_bytes", "_is_over", "_lock", "_stored", "_stored_bytes", "_stored_parts", "_waiting",
-        "is_kept", "sent", "taken",
-    )  # fmt: skip
-
-    def __init__(self, *, is_kept: bool = False) -> None:
-        self.is_kept = is_kept
+    def __init__(self, journal: Journal, name: str, position: str, attempt: int) -> None:
+        self.run, self.out, self.chapter = journal.claim, journal.out, journal.replay.chapter
+        self.name, self.position, self.attempt = name, position, attempt
+        self.is_kept = self.run.workflow._keeps_stream
         self._lock = threading.Lock()
         self._is_over = False
         self._waiting: deque[bytes] = deque()
@@ -159,7 +153,7 @@ def _event_before(transaction: Transaction, row: Row) -> int | None:
     return state.event if state.is_owned(row.epoch) else None
 
 
-def _allot(next_by_run: WeakKeyDictionary[Attempt, int], run: Attempt, count: int) -> int:
+def _allot(next_by_run: WeakKeyDictionary[Claim, int], run: Claim, count: int) -> int:
     """Take the next numbers of a run, and return the first."""
     number = max(next_by_run.get(run, 0), run.epoch * NUMBERS)  # a warm attempt outlives its claim
     next_by_run[run] = number + count
@@ -189,26 +183,26 @@ class LiveParts:
         self._writer = writer
         self._loop = asyncio.get_running_loop()
         self.run_by_wakeup: dict[asyncio.Event, int] = {}
-        self._next: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
-        self._next_kept: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
-        self._uncompacted: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
-        self._sending: dict[RunningStep, None] = {}
+        self._next: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._next_kept: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._uncompacted: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
+        self._sending: dict[StepParts, None] = {}
         self._storing: asyncio.TimerHandle | None = None
         self._free_at = 0.0
         self._batch: _Batch | None = None
         self._round = self._in_flight = 0
-        self._ended: list[RunningStep] = []
+        self._ended: list[StepParts] = []
         self._old: list[Deletion] = []
         self._older: list[Deletion] = []
         self._deletion_timer: asyncio.TimerHandle | None = None
         self._errors = ErrorLog()
 
-    def begin(self, step: RunningStep) -> None:
+    def begin(self, step: StepParts) -> None:
         """Mark a try that may not be the first in a kept stream: readers discard even if it sends nothing."""
         if step.attempt > 1 or step.run.epoch > 1:
             self._keep(step, [(1, "[]")])
 
-    def wait(self, step: RunningStep) -> None:
+    def wait(self, step: StepParts) -> None:
         """Schedule a write of a running step's buffered parts."""
         self._sending[step] = None
         self._store_soon()
@@ -225,32 +219,31 @@ class LiveParts:
             with self._errors.guard(f"cannot store what step {step.name} sends"):
                 self._take(step)
 
-    def _take(self, step: RunningStep, *, is_over: bool = False) -> None:
+    def _take(self, step: StepParts, *, is_over: bool = False) -> None:
         """Move the buffered parts of a step into the next batch."""
-        assert step.parts is not None
-        taken = step.parts.taken
-        before, parts = step.parts.take(is_over=is_over)
+        taken = step.taken
+        before, parts = step.take(is_over=is_over)
         if before > taken:  # an unused number is a gap in the stream
-            _allot(self._next_kept if step.parts.is_kept else self._next, step.run, 1)
+            _allot(self._next_kept if step.is_kept else self._next, step.run, 1)
         kept: list[tuple[int, str | None]] = []
-        for some in _in_rows(parts) if step.parts.is_kept else filter(None, [parts]):
+        for some in _in_rows(parts) if step.is_kept else filter(None, [parts]):
             data = b"[%b]" % b",".join(some)
             batch, row = self._next_batch(), self._row(step, before, len(some), data.decode())
             batch.rows.append(row)
             kept.append((len(some), row.data))
             before += len(some)
-            delete_through = step.parts.store(row.number, len(some), len(data))
+            delete_through = step.store(row.number, len(some), len(data))
             if delete_through is not None:
                 batch.deletions.append(Deletion(row.run, row.position, delete_through))
-        if step.parts.is_kept and (kept or is_over):
+        if step.is_kept and (kept or is_over):
             self._keep(step, [*kept, (1, None)] if is_over else kept)
-        step.run.out.end_group()
+        step.out.end_group()
 
-    def _keep(self, step: RunningStep, counts_and_data: list[tuple[int, str | None]]) -> None:
+    def _keep(self, step: StepParts, counts_and_data: list[tuple[int, str | None]]) -> None:
         """Store segments in order with the run's records, so that no step has an outcome without its parts."""
         run, segments = step.run, list[Segment]()
         for count, data in counts_and_data:
-            first, chapter = _allot(self._next_kept, run, count), run.replay.chapter
+            first, chapter = _allot(self._next_kept, run, count), step.chapter
             segments.append(Segment(first, first + count - 1, 0, chapter, step.position, step.name, step.attempt, data))
         added = self._uncompacted.get(run, _COMPACT_AFTER_BYTES) + _BYTES_PER_WRITE
         added += sum(len(one.data or "") for one in segments)
@@ -259,25 +252,24 @@ class LiveParts:
 
         def done(operation: Operation) -> None:
             if operation.error is not None:
-                run.on_write_rejected(operation.error)
+                run.lose(operation.error)
             self._wake({run.key})
 
-        if not run.unwinding:
+        if not run.is_over:
             write = partial(kept_parts.append, key=run.key, epoch=run.epoch, segments=segments, compacts=compacts)
-            run.out.transact(write, done)
+            step.out.transact(write, done)
 
-    def _row(self, step: RunningStep, before: int, parts: int, data: str | None) -> Row:
+    def _row(self, step: StepParts, before: int, parts: int, data: str | None) -> Row:
         run = step.run
         number = _allot(self._next, run, parts)
-        epoch = None if run.workflow._keeps_stream else run.epoch
-        return Row(run.key, number, step.position, step.name, step.attempt, before, data, run.replay.chapter, epoch)
+        epoch = None if step.is_kept else run.epoch
+        return Row(run.key, number, step.position, step.name, step.attempt, before, data, step.chapter, epoch)
 
-    def end(self, step: RunningStep) -> None:
+    def end(self, step: StepParts) -> None:
         """End a try: store its last parts before its outcome, and its end marker after the outcome."""
         self._sending.pop(step, None)
-        if step.run.unwinding:  # readers see that the run is not here any more
-            assert step.parts is not None
-            step.parts.take(is_over=True)
+        if step.run.is_over:  # readers see that the run is not here any more
+            step.take(is_over=True)
             self._schedule_deletion(self._row(step, 0, 1, None))
             return
         self._take(step, is_over=True)
@@ -289,8 +281,7 @@ class LiveParts:
         self._batch = None  # the previous batch may be queued before the outcomes
         ended, self._ended = self._ended, []
         for step in ended:
-            assert step.parts is not None
-            row = self._row(step, step.parts.sent, 1, None)
+            row = self._row(step, step.sent, 1, None)
             self._next_batch().rows.append(row)
             self._schedule_deletion(row)
 

@@ -6,17 +6,11 @@ positions are swapped, and a patch keeps that for later passes. The call is then
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from osprotocol._lifecycle.positions import group_of
-from osprotocol._runtime.arguments import WHOLE
-from osprotocol._runtime.core.patches import take_own_patch
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.mismatch import OperationCall
-    from osprotocol._runtime.records import Recorded
-    from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.calls.compare import is_edit_of
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import Replay
 
 _SWAP = "osprotocol swap "
 """Begins the name of the patch. Its number among the swaps and the other position follow."""
@@ -45,7 +39,7 @@ class Swaps:
 
     def add(self, attempt: Attempt, one: str, other: str) -> None:
         """Swap two positions, for good."""
-        take_own_patch(attempt, other, f"{_SWAP}{self._count} {one}")
+        attempt.journal.take_patch(other, f"{_SWAP}{self._count} {one}")
         self._swap(one, other)
 
     def _swap(self, one: str, other: str) -> None:
@@ -55,29 +49,20 @@ class Swaps:
         self._count += 1
 
 
-def renumber(attempt: Attempt, missing: Recorded) -> bool:
+def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
     """Give an unclaimed record to the edited call in the same `ctx.host`. Return whether there is one."""
-    replay, host = attempt.replay, group_of(missing.position)
-    hosted = next((one.hosted for one in attempt.branches.values() if one.position == host), None)
-    if hosted is None or missing.code in attempt.codes_elsewhere() - {attempt.workflow.code}:
+    replay, new_calls, host = attempt.replay, attempt.matcher.new_calls, group_of(missing.position)
+    if missing.code in attempt.codes_elsewhere() - {attempt.claim.workflow.code}:
         return False
-    calls = {one: call for one in attempt.branches.values() if (call := replay.new_calls.get(one.position))}
+    calls = {one: call for one in attempt.scheduler.branches.values() if (call := new_calls.get(one.position))}
     is_answered = missing.completed is None and replay.closed_as(missing) is not None
     if is_answered and any(call.kind in ("step", "child") for call in calls.values()):
         return False  # it may be what the answer was to decide
     for branch, call in calls.items():
-        if group_of(branch.position) == host and branch.wait is not None and _is_edit_of(call, missing):
-            hosted.swaps.add(attempt, branch.position, missing.position)
-            del replay.new_calls[branch.position]
-            branch.prefix, branch.count = missing.position[:-1], 0
-            attempt.throw(branch.wait, Renumbered())
+        if group_of(branch.position) == host and branch.wait is not None and is_edit_of(call, missing):
+            swaps.add(attempt, branch.position, missing.position)
+            del new_calls[branch.position]
+            branch.move_to(missing.position)
+            attempt.scheduler.throw(branch.wait, Renumbered())
             return True
     return False
-
-
-def _is_edit_of(call: OperationCall, recorded: Recorded) -> bool:
-    if (call.kind, call.name) != (recorded.kind, recorded.name):
-        return False
-    if call.kind == "step" and (call.digest or "")[:WHOLE] == (recorded.digest or "")[:WHOLE]:
-        return False  # an equal call of another task
-    return call.differing(recorded) is None or (recorded.is_tentative and call.may_replace(recorded))

@@ -15,7 +15,7 @@ from queue import Empty, SimpleQueue
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from osprotocol._foundation import limits
-from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.django_connections import step_threads
 
 P = ParamSpec("P")
@@ -48,7 +48,6 @@ class StepThreads(Executor):
         abandoned: the names of the steps that were abandoned and still execute.
         busy_since: when the step began that a thread executes, by the thread's native id.
         is_exhausted: there are more of them than `ABANDONED_THREADS`.
-        is_next_urgent: the next call gets a thread at once, because its timeout is running.
     """
 
     def __init__(self, concurrency: int, on_recovered: Callable[[], None]) -> None:
@@ -66,7 +65,7 @@ class StepThreads(Executor):
         self._outcomes: deque[_Outcome] = deque()
         self._idle: list[SimpleQueue[bool]] = []
         self._waking = 0
-        self.is_next_urgent = self._is_settling = False
+        self._is_next_urgent = self._is_settling = False
         self._threads: set[threading.Thread] = set()
 
     @property
@@ -74,11 +73,15 @@ class StepThreads(Executor):
         """Those of the idle and the busy threads."""
         return [thread.native_id for thread in list(self._threads)]
 
+    def hurry_next(self) -> None:
+        """Give the next call a thread at once, because its timeout is running."""
+        self._is_next_urgent = True
+
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
         """Call a function in a thread. Returns a future of the loop, which `run_in_executor` passes on."""
         future = self._loop.create_future()
         self._jobs.append((future, partial(fn, *args, **kwargs)))
-        is_urgent, self.is_next_urgent = self.is_next_urgent, False
+        is_urgent, self._is_next_urgent = self._is_next_urgent, False
         self._wake(for_each=is_urgent)
         return future
 

@@ -10,41 +10,45 @@ import asyncio
 import contextvars
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from contextvars import ContextVar
+from typing import Any, cast
 from weakref import WeakSet
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.call_sites import Call, location_of
-from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import account_for_unread
-from osprotocol._runtime.core.awaitables import discard, hosting
-from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.awaitables import discard
+from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
+from osprotocol._runtime.core.cancellation import Straggler
 from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
-from osprotocol._runtime.core.groups import BranchGroup, begin_cleanup, stop
-from osprotocol._runtime.core.lineage import lineage, tracing_tasks
-from osprotocol._runtime.core.numbering import Numbering, subject_of_next
-from osprotocol._runtime.core.renumbering import Renumbered, Swaps
-from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.gate import QUIET_ROUNDS
+from osprotocol._runtime.core.groups import stop
+from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.hosting.lineage import lineage, tracing_tasks
+from osprotocol._runtime.hosting.numbering import Numbering, subject_of_next
+from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
+from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-
 _QUIET_S = 0.01
-_QUIET_ROUNDS = 25
-"""An outcome spreads between tasks within a few loop iterations, however busy the machine is."""
 _REPLAY_TIMEOUT_S = 60.0
 """How long the code may do something else before it calls the operation that is next in the journal."""
 _GRACE_S = 5.0
 _SIGNALS = 3
 _REJECTIONS = 64
 _PAUSE_S = 0.1
+
+
+hosting = cast("ContextVar[Hosted | None]", hosted_code)
+
+
+class IdleChecks(set["Hosted"]):
+    """The hosted code of an attempt that has a pending check of whether it is idle."""
 
 
 class Hosted:
@@ -58,21 +62,22 @@ class Hosted:
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
-        self.attempt = attempt
+        self.attempt, self.claim = attempt, attempt.claim
         self._branch = branch
         self._position = branch.next_position()
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
-        self.swaps = Swaps(attempt.replay, self._position)
-        self._withdrawn: dict[Branch, stragglers.Straggler] = {}
+        self._swaps = Swaps(attempt.replay, self._position)
+        self._withdrawn: dict[Branch, Straggler] = {}
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self._callers: set[asyncio.Task[Any] | None] = set()
         self.may_continue = True
         self.is_over = False
-        self._activity_count, self._active_at, self._is_active = 0, 0.0, False
+        self._activity_count, self._active_at = 0, 0.0
+        self._end_activity: Callable[[], None] | None = None
         self._timer: asyncio.Handle | None = None
         self._awaits_replay = self._has_new_outcome = False
         self._chapter_end: ChapterEnded | None = None
@@ -85,7 +90,7 @@ class Hosted:
 
     async def execute(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """Run the code, and every operation that it started, to the end."""
-        load_watchers(partial(self.attempt.worker.warn_once, self.attempt))
+        load_watchers(self.claim.warn_once)
         context = contextvars.copy_context()
         context.run(hosting.set, self)
         context.run(lineage.set, self.numbering.root)
@@ -95,21 +100,22 @@ class Hosted:
         self.tasks.add(task)
         if self._outer is not None:
             self._outer.tasks.discard(task)
-        self._branch.hosted = self
+        self._branch.host(self)
         self._note_activity()
         try:
-            with tracing_tasks(self.attempt.loop):
+            with tracing_tasks(self.attempt.worker.loop):
                 if self._branch.is_stopped:
                     self.stop()
                 signal = await self._ended(task)
         finally:
-            self.is_over, self._branch.hosted = True, None
+            self.is_over = True
+            self._branch.host(None)
             for outcome in self._unclaimed:
                 outcome.cancel()
             self._mark_idle()
             self._disarm()
-            if self.attempt.draws is not None:
-                self.attempt.draws.join(self._position)
+            if self.attempt.caller.draws is not None:
+                self.attempt.caller.draws.join(self._position)
         if self._stop is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
         if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):
@@ -123,11 +129,11 @@ class Hosted:
             if task.done() and (signal is not None or self._stop is not None or not self._exposed):
                 for branch, group in list(self._open.items()):
                     self._withdraw(branch, group)
-            self._wait = Wait(loop=attempt.loop)
+            self._wait = Wait()
             try:
-                if attempt.unwinding:
+                if attempt.claim.is_over:
                     raise Unwind
-                await attempt.wait_on(self._branch, self._wait)
+                await attempt.scheduler.wait_on(self._branch, self._wait)
             except Unwind:
                 await self._leave(task)
                 raise
@@ -141,10 +147,10 @@ class Hosted:
         branch = self._branch
         if branch.may_clean_up:
             self._stop = branch.has_lost, branch.ended_chapter
-            begin_cleanup(self.attempt, branch)
+            self.attempt.cancellation.begin_cleanup(branch)
             self._cancel("its branch was stopped")
         elif self._wait is not None:
-            self.attempt.throw(self._wait, BranchStopped())
+            self.attempt.scheduler.throw(self._wait, BranchStopped())
 
     def _cancel(self, reason: str) -> None:
         """Cancel the code once it has reacted to all outcomes, so that a replay cancels it at the same await."""
@@ -153,34 +159,19 @@ class Hosted:
             assert self._task is not None
             self._task.cancel(reason)
             self._note_activity()
-            self.hold()
+            self.attempt.gate.let_cancel_spread()
 
-        if self.attempt.cancel_delivered and self.attempt.replay.cancelled_at is None:
+        if self.attempt.cancellation.is_delivered and self.attempt.replay.cancelled_at is None:
             cancel()  # its steps may be running
         else:
-            self.hold(cancel)
+            self.attempt.gate.let_cancel_spread(cancel)
 
     def catches_up(self) -> bool:
-        """Return whether an outcome may still be on its way through the code's tasks, and `hold` if so."""
+        """Return whether an outcome may still be on its way through the code's tasks, and hold the attempt if so."""
         is_behind, self._has_new_outcome = self._has_new_outcome, False
         if is_behind:
-            self.hold()
+            self.attempt.gate.let_cancel_spread()
         return is_behind
-
-    def hold(self, then: Callable[[], None] = lambda: None) -> None:
-        """Let nothing start, and deliver nothing, while a cancel spreads from task to task."""
-        attempt = self.attempt
-
-        def count_down(rounds: int) -> None:
-            if rounds:
-                attempt.loop.call_soon(count_down, rounds - 1)
-                return
-            then()
-            attempt.spreading_cancels -= 1
-            attempt.pump()
-
-        attempt.spreading_cancels += 1
-        count_down(_QUIET_ROUNDS)
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
         """Cancel the code and wait for it. Code that swallows every cancellation is left running."""
@@ -189,14 +180,14 @@ class Hosted:
                 task.cancel("the run no longer runs here")
                 await asyncio.wait((task,), timeout=_GRACE_S)
         if not task.done():
-            self.attempt.worker.log(self.attempt, "warning", "code in ctx.host ignores its cancellation", None, {})
+            self.attempt.claim.log("warning", "code in ctx.host ignores its cancellation")
         elif not task.cancelled():
             task.exception()  # retrieve it, or asyncio logs it
 
     def _wake(self, _: object = None) -> None:
         wait = self._wait
         if wait is not None and not self.is_over:
-            self.attempt.resolve(wait)
+            self.attempt.scheduler.resolve(wait)
 
     # ------------------------------------------------------------ its operations
 
@@ -207,7 +198,7 @@ class Hosted:
             CancelledError: the run no longer runs here.
             WrongTaskError: a step has called it.
         """
-        attempt = self.attempt
+        attempt, is_request = self.attempt, call[0].startswith("ctx.wait_for")
         if self._rejections >= _REJECTIONS:
             # The code swallows its cancellation. Fewer handlers catch `Unwind`, and the pause lets other tasks run.
             discard(arguments)
@@ -218,18 +209,17 @@ class Hosted:
                 await self.wait_for_exposed()  # the caller is not the framework, but the code that reads its stream
             self._check_caller(call)
             prefix, mark = self.numbering.prefix_of(call[0], arguments)
-            prefix = self.swaps.prefix_for(prefix)
+            prefix = self._swaps.prefix_for(prefix)
         except BaseException:
             discard(arguments)
             raise
-        outcome: asyncio.Future[Any] = attempt.loop.create_future()
-        group = BranchGroup(1, stops=True, is_race=True)
-        group.position = f"{prefix}1"
+        outcome: asyncio.Future[Any] = attempt.worker.loop.create_future()
+        group = BranchGroup(f"{prefix}1", 1, stops=True, is_race=True)
         # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
         carried = tuple(caller.unstored)
-        branch.marks += carried if mark is None else (*carried, mark)
+        branch.add_marks(carried if mark is None else (*carried, mark))
         self._open[branch] = group
         attempt.replay.unclaimed.pop(f"{prefix}1", None)
         self._callers.add(task := asyncio.current_task())
@@ -241,12 +231,12 @@ class Hosted:
                     caller.unstored.remove(one)
             return value
         except asyncio.CancelledError:
-            if attempt.unwinding and task is not None and not task.cancelling():
+            if attempt.claim.is_over and task is not None and not task.cancelling():
                 task.cancel()  # otherwise a framework mistakes it for an error of the code that it called
                 await asyncio.sleep(0)
-            elif branch not in self._open and call[0].startswith("ctx.wait_for") and not attempt.cancel_delivered:
+            elif branch not in self._open and is_request and not attempt.cancellation.is_delivered:
                 with suppress(Unwind):
-                    account_for_unread(attempt, branch.position)
+                    account_for_unread(attempt.journal, branch.position, attempt.stop_for_mismatch)
             raise
         finally:
             self._callers.discard(task)
@@ -275,7 +265,7 @@ class Hosted:
         self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any, outcome: asyncio.Future[Any]
     ) -> None:
         attempt = self.attempt
-        branch = attempt.branch_here()
+        branch = attempt.scheduler.branch_here()
         assert branch is not None
         subject_of_next.set(None)
         try:
@@ -306,44 +296,44 @@ class Hosted:
         finally:
             del self._open[branch]
             if branch in self._withdrawn:
-                stragglers.remove(attempt, self._withdrawn.pop(branch))
+                attempt.cancellation.remove(self._withdrawn.pop(branch))
             self._note_activity()
             self._wake()
 
     def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
         """Stop an operation that is no longer awaited. It is signalled only once: its cleanup may take a while."""
         attempt = self.attempt
-        if attempt.unwinding or group.is_closed or branch not in self._open:
+        if attempt.claim.is_over or branch in self._withdrawn or branch not in self._open:
             return
-        if attempt.cancel_delivered and not branch.is_suspended:
-            attempt.loop.call_soon(self._withdraw, branch, group)  # a cancel is raised where it waits next
+        if attempt.cancellation.is_delivered and not branch.is_suspended:
+            attempt.worker.loop.call_soon(self._withdraw, branch, group)  # a cancel is raised where it waits next
             return
-        group.is_closed = True
-        straggler = self._withdrawn[branch] = stragglers.Straggler(f"{branch.prefix}1", "a hosted operation")
-        attempt.stragglers[straggler] = None
-        assert branch.task is not None
-        if attempt.cancel_delivered:
-            attempt.cancel_branch(branch)
+        self._withdrawn[branch] = attempt.cancellation.add_hosted(f"{branch.prefix}1")
+        if attempt.cancellation.is_delivered:
+            attempt.scheduler.cancel_branch(branch)
         elif self._chapter_end is not None or self._stop is not None:
             # Running steps finish first. At the end of a chapter, open requests carry over to the next one.
-            group.is_race, group.failure = self._stop or (False, self._chapter_end)
+            group.inherit_cause(*(self._stop or (False, self._chapter_end)))
             stop(attempt, group)
         elif branch.step is not None and not branch.is_stopped:
-            branch.is_withdrawn = True
-            branch.task.cancel()
+            branch.withdraw_step()
         else:
-            stop(attempt, group, None if branch.is_joining else branch)
+            stop(attempt, group, None if type(branch.wait) is Join else branch)
 
     def branch_for(self, call: Call, *arguments: Any) -> Branch:
         """Return a branch that supplies the position of an operation that returns its result immediately."""
         self._check_caller(call)
         return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
 
+    def renumber(self, missing: Recorded) -> bool:
+        """Give an unclaimed record to the edited call among its operations. Return whether there is one."""
+        return renumber(self.attempt, self._swaps, missing)
+
     def _check_caller(self, call: Call) -> None:
         here = running.get()
         if isinstance(here, RunningStep):
             raise WrongTaskError(call[0], location_of(call), here.name)
-        if self.is_over or self.attempt.unwinding or self._branch.is_stopped:
+        if self.is_over or self.attempt.claim.is_over or self._branch.is_stopped:
             self._rejections += 1
             raise asyncio.CancelledError("the run no longer runs here")
 
@@ -351,7 +341,7 @@ class Hosted:
 
     async def settle(self) -> None:
         """Yield until the code's other tasks have done all that they can do without waiting."""
-        for _ in range(_QUIET_ROUNDS):
+        for _ in range(QUIET_ROUNDS):
             self._note_activity()
             await asyncio.sleep(0)
 
@@ -361,32 +351,30 @@ class Hosted:
             return
         self._activity_count += 1
         self._active_at, self.may_continue = monotonic_s(), True
-        if not self._is_active:
-            self._is_active = True
-            self.attempt.busy += 1
+        self._end_activity = self._end_activity or self.attempt.scheduler.expect(is_busy=True, for_outcome=False)
         if self._awaits_replay:
             self._disarm()
         if self._timer is None:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
 
     def _schedule_check(self, after_s: float, activity_count: int, rounds: int) -> None:
-        self.attempt.settle_timers += 1
-        self._timer = self.attempt.loop.call_later(after_s, self._check_idle, activity_count, rounds)
+        self.attempt.local(IdleChecks).add(self)
+        self._timer = self.attempt.worker.loop.call_later(after_s, self._check_idle, activity_count, rounds)
 
     def _disarm(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer, self._awaits_replay = None, False
-            self.attempt.settle_timers -= 1
+            self.attempt.local(IdleChecks).remove(self)
 
     def _check_idle(self, activity_count: int, rounds: int) -> None:
         attempt = self.attempt
         self._disarm()
-        if attempt.unwinding or not self._open or self._unclaimed:
+        if attempt.claim.is_over or not self._open or self._unclaimed:
             return  # the code is busy outside the context; its next operation schedules another check
         if activity_count != self._activity_count:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
-        elif rounds < _QUIET_ROUNDS:
+        elif rounds < QUIET_ROUNDS:
             self._schedule_check(0, activity_count, rounds + 1)
         elif attempt.replay.is_over and not attempt.replay.unclaimed:
             self._mark_idle()
@@ -398,20 +386,20 @@ class Hosted:
             attempt.pump()
 
     def _mark_idle(self) -> None:
-        if self._is_active:
-            self._is_active = False
-            self.attempt.busy -= 1
+        if self._end_activity is not None:
+            self._end_activity()
+            self._end_activity = None
 
     def _is_blocked(self) -> bool:
         """Return whether nothing but the outcome of an operation can move the code."""
-        replay = self.attempt.replay
+        replay, branches = self.attempt.replay, self.attempt.scheduler.branches
         records = [replay.recorded.get(branch.position) for branch in self._open if branch.hosted is None]
         for one in records:  # an asyncio timer may have ended such a wait in an earlier pass, and will do so again
             if one is not None and one.completed is None:
                 is_withdrawn = replay.closed_as(one) == "cancelled"
                 if is_withdrawn or (one.kind != "request" and None not in records):
                     return False
-        others = (task for task in self.tasks if task not in self._callers and task not in self.attempt.branches)
+        others = (task for task in self.tasks if task not in self._callers and task not in branches)
         return all(task.done() or awaits_other_tasks(task) for task in others)
 
 

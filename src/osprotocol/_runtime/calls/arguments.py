@@ -13,13 +13,15 @@ from hashlib import sha256
 from itertools import chain, compress, islice
 from math import isfinite
 from operator import not_
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from zlib import crc32
 
 from pydantic_core import to_json
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.compat import old_digests
+from osprotocol._runtime.records import MARK, WHOLE
+from osprotocol._text.titles import Title
 from osprotocol._values.identity.bulk_content import WholeContent
 from osprotocol._values.identity.content import as_json, plain
 from osprotocol._values.inspection.annotations import parameters_of
@@ -32,13 +34,6 @@ from osprotocol._values.redaction import redact
 from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets
 from osprotocol.errors import InvalidValueError
 
-if TYPE_CHECKING:
-    from osprotocol._text.titles import Title
-
-WHOLE = 16
-"""So many characters of a digest are of all arguments."""
-MARK = "~"
-"""Ends the digests of a step's arguments, and begins those of its `Identity`. No release up to 62416b8 wrote it."""
 _NAME, _PART = 5, 11
 _PARTS = 40
 """Arguments with more parts are compared as a whole only."""

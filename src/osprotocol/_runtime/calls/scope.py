@@ -52,6 +52,10 @@ class Scope:
             held = cell.cell_contents
             self._add(held.function if issubclass(type(held), Workflow) else held, f"{name}.")
 
+    def note_new_marks(self, are_new: bool) -> None:
+        """Set `has_new_marks` if a hosted task has such marks."""
+        self.has_new_marks |= are_new
+
     def has_cell(self, cell: CellType) -> bool:
         """Whether a variable of a closure is one of these."""
         return id(cell) in self._cells

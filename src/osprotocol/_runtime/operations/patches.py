@@ -1,37 +1,21 @@
-"""Patches: records that say at which positions a run has taken new code, the user's or ours."""
+"""`ctx.patched`: records at which positions a run has taken new code."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE
 from types import CodeType
-from typing import TYPE_CHECKING, NoReturn, TypeAlias
+from typing import NoReturn, TypeAlias
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.cleanup import frames_of_branch
-from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.replay import PATCH
 from osprotocol._runtime.signals import Unwind
 
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.branches import Branch
-
 _Line: TypeAlias = tuple[CodeType, int]
-
-
-def take_own_patch(
-    attempt: Attempt, position: str, name: str, value: str | None = None, *, critical: bool = True
-) -> None:
-    """Record, once, that the run behaves differently here than release 0.2.0 would, and keep its workers away.
-
-    A patch with another value replaces the earlier one. One that is not `critical` is lost only with all later records.
-    """
-    if attempt.replay.patches.get((position, name), "") != value:
-        attempt.replay.note_patch(position, name, value)
-        attempt.out.require_format(STABLE_REPLAY)
-        attempt.out.record(c.Entry(PATCH, position, name, value=value), critical=critical)
 
 
 class Patch:
@@ -60,7 +44,7 @@ class Patch:
         if line[0] is first[0] and line[1] <= first[1]:
             self._first = line
             if answer and not is_recorded and self._may_have_passed_before_retry(attempt):
-                take_own_patch(attempt, *declined)
+                attempt.journal.take_patch(*declined)
                 answer = False
             for prefix in (branch.prefix, None):
                 self._answers[prefix].append(answer)
@@ -70,20 +54,21 @@ class Patch:
                 return True  # as a release up to 0.2.0 has answered
             if True in earlier:
                 self._stop(attempt, position, first, line)
-            take_own_patch(attempt, *declined)
+            attempt.journal.take_patch(*declined)
             return False
         if answer and not is_recorded:
             replay.note_patch(position, self._name)
-            attempt.out.record(c.Entry(PATCH, position, self._name), critical=False)  # lost only with all later records
+            entry = c.Entry(PATCH, position, self._name)
+            attempt.journal.record(entry, critical=False)  # lost only with all later records
         return answer
 
     def _may_have_passed_before_retry(self, attempt: Attempt) -> bool:
         """Return whether code without this patch got beyond the failure, and completed calls that are still ahead."""
         replay = attempt.replay
-        if self._name in replay.earlier_patches or not (attempt.has_new_outcome or replay.is_past_retry):
+        if self._name in replay.earlier_patches or not (attempt.journal.has_new_outcome or replay.is_past_retry):
             return False
         calls = (one for one in replay.reusable if one.kind in ("step", "child") and one.completed is not None)
-        return any(one.code != attempt.workflow.code for one in calls)
+        return any(one.code != attempt.claim.workflow.code for one in calls)
 
     def _unread(self, line: _Line, branch: Branch | None) -> set[bool]:
         """Return the answers that another line has to agree with."""

@@ -6,17 +6,18 @@ import asyncio
 import concurrent.futures
 import math
 import os
+from collections.abc import Container
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.pools.slots import Slots
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from osprotocol._client.current import Target
-    from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.processes.session import Session
 
@@ -82,24 +83,23 @@ class StepProcesses:
         else:
             self._idle.append(session)
 
-    async def stop_steps_of(self, attempts: Iterable[Attempt], timeout_s: float | None = None) -> None:
+    async def stop_steps_of(self, gates: Iterable[Gate], timeout_s: float | None = None) -> None:
         """Let the process steps of runs clean up. The runs begin nothing more, and the caller must make them leave."""
         ends = []
-        for attempt in attempts:
-            for session in self._sessions_of(attempt):
-                session.is_withheld = True
-                attempt.update_hold(stop=True)
-                session.stop()
+        for gate in gates:
+            for session in self._sessions_of(gate.scheduler.branches):
+                gate.hold("shutdown")
+                session.withhold()
                 ends.append(asyncio.wrap_future(session.process.ended))
         if ends:
             await asyncio.wait(ends, timeout=timeout_s)
 
-    def _sessions_of(self, attempt: Attempt) -> list[Session]:
-        return [session for branch, session in self.busy.items() if branch.task in attempt.branches]
+    def _sessions_of(self, tasks: Container[object]) -> list[Session]:
+        return [session for branch, session in self.busy.items() if branch.task in tasks]
 
-    def kill_steps_of(self, attempt: Attempt) -> None:
-        """Kill the processes of a run that is about to be released, and block until they are dead."""
-        _kill(self._sessions_of(attempt))
+    def kill_steps(self, tasks: Container[object]) -> None:
+        """Kill the processes of the steps that these tasks execute, and block until they are dead."""
+        _kill(self._sessions_of(tasks))
 
     def stop_losers(self) -> None:
         """Stop the processes of the steps that have lost a race."""

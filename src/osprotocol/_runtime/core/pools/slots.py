@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
-from osprotocol._runtime.core.driver import Wait
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.claim import Claim
+from osprotocol._runtime.core.scheduler import Scheduler
 
 
 class Slots:
@@ -24,18 +21,22 @@ class Slots:
     def __init__(self, size: int) -> None:
         self.size = self.free = size
         self.on_wait: Callable[[], None] = lambda: None
-        self.on_step_end: Callable[[Attempt, int], None] | None = None
-        self._waiting: dict[Attempt, deque[Wait]] = {}
+        self.on_step_end: Callable[[Claim, int], None] | None = None
+        self._waiting: dict[Scheduler, deque[Wait]] = {}
         self._granted: set[Wait] = set()
 
-    def waits_by_run(self) -> dict[Attempt, list[Wait]]:
+    def watch(self, on_wait: Callable[[], None], on_step_end: Callable[[Claim, int], None] | None) -> None:
+        """Set both callbacks."""
+        self.on_wait, self.on_step_end = on_wait, on_step_end
+
+    def waits_by_run(self) -> dict[Claim, list[Wait]]:
         """Return the steps that wait, in the order of their turns. From any thread."""
         found = {run: [one for one in list(waits) if not one.done()] for run, waits in self._waiting.copy().items()}
-        return {run: waits for run, waits in found.items() if waits}
+        return {run.claim: waits for run, waits in found.items() if waits}
 
-    def has_waiting(self, attempt: Attempt) -> bool:
+    def has_waiting(self, scheduler: Scheduler) -> bool:
         """Return whether a step of this run waits."""
-        return not all(one.done() for one in reversed(self._waiting.get(attempt, ())))
+        return not all(one.done() for one in reversed(self._waiting.get(scheduler, ())))
 
     def take(self) -> bool:
         """Take a slot if one is free."""
@@ -44,22 +45,14 @@ class Slots:
         self.free -= 1
         return True
 
-    async def wait(self, attempt: Attempt, branch: Branch) -> bool:
-        """Wait for a slot and take it. Returns False, without a slot, if the step may no longer begin by then."""
-        wait = Wait(loop=attempt.loop)
-        self._waiting.setdefault(attempt, deque()).append(wait)
+    async def wait(self, scheduler: Scheduler, branch: Branch) -> None:
+        """Wait for a slot and take it."""
+        self._waiting.setdefault(scheduler, deque()).append(wait := Wait())
         self.on_wait()
-        attempt.busy += 1
         try:
-            await attempt.wait_on(branch, wait)
-            if attempt.is_blocked(branch):
-                return False
-            if attempt.worker.is_late:
-                await attempt.pass_boundary(branch, durable=True)
+            await scheduler.wait_on(branch, wait, is_busy=True)
             self._granted.remove(wait)
-            return True
         finally:
-            attempt.busy -= 1
             wait.cancel()
             if wait in self._granted:
                 self._granted.remove(wait)
@@ -68,13 +61,13 @@ class Slots:
     def release(self) -> None:
         """Free a slot, or pass it to the run whose turn it is."""
         while self._waiting:
-            attempt = next(iter(self._waiting))
-            waits = self._waiting.pop(attempt)
+            scheduler = next(iter(self._waiting))
+            waits = self._waiting.pop(scheduler)
             wait = waits.popleft()
             if waits:
-                self._waiting[attempt] = waits
+                self._waiting[scheduler] = waits
             if not wait.done():
                 self._granted.add(wait)
-                attempt.resolve(wait)
+                scheduler.resolve(wait)
                 return
         self.free += 1

@@ -4,19 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Withdrawn
-from osprotocol._runtime.core.lookups import look_up
 from osprotocol._runtime.core.pacing import FEW
+from osprotocol._runtime.operations.lookups import look_up
+from osprotocol._store.interface import Reader
 from osprotocol._values.json import encode
 from osprotocol._values.large import with_last_field
 from osprotocol.protocol.run import RunStatus
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._store.interface import Reader
 
 WITHDRAWN = "another operation finished first"
 """The cancel reason of a child run that lost a `ctx.first`."""
@@ -24,43 +21,38 @@ _INLINE_RUNS = 200
 """More runs than this are read off the event loop."""
 
 
-class ChildOutcomes:
-    """Collects the lookups of an attempt's branches until all are suspended. The agenda waits for the results."""
-
-    def __init__(self, attempt: Attempt) -> None:
-        self.pending: list[tuple[str, Callable[[str | None], None]]] = []
-        self._attempt = attempt
-        attempt.busy += 1
-        attempt.pending_lookups += 1
-        attempt.loop.call_soon(self._send)
-
-    def _send(self) -> None:
-        attempt = self._attempt
-        if attempt.runnable and not attempt.unwinding:
-            attempt.loop.call_soon(self._send)
-            return
-        attempt.child_outcomes = None
-        if not attempt.unwinding:
-            ids = [run_id for run_id, _ in self.pending]
-            look_up(attempt, partial(read_outcomes, ids), self._deliver, is_long=len(ids) > _INLINE_RUNS)
-        attempt.busy -= 1
-        attempt.pending_lookups -= 1
-        attempt.pump()
-
-    def _deliver(self, outcomes: dict[str, str]) -> None:
-        if len(self.pending) > FEW:
-            self._attempt.pace(partial(then, outcomes.get(run_id)) for run_id, then in self.pending)
-            return
-        for run_id, then in self.pending:
-            if not self._attempt.unwinding:
-                then(outcomes.get(run_id))
+class _Lookups(list[tuple[str, Callable[[str | None], None]]]):
+    """The lookups of an attempt's branches, collected until all are suspended. The agenda waits for the results."""
 
 
 def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], None]) -> None:
     """Call `then` in a later loop iteration with the JSON of a run's outcome, or None if it has not ended."""
-    if attempt.child_outcomes is None:
-        attempt.child_outcomes = ChildOutcomes(attempt)
-    attempt.child_outcomes.pending.append((run_id, then))
+    pending = attempt.local(_Lookups)
+    if not pending:
+        done = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=True)
+        attempt.worker.loop.call_soon(_send, attempt, done)
+    pending.append((run_id, then))
+
+
+def _send(attempt: Attempt, done: Callable[[], None]) -> None:
+    if attempt.scheduler.runnable and not attempt.claim.is_over:
+        attempt.worker.loop.call_soon(_send, attempt, done)
+        return
+    batch = _Lookups(attempt.local(_Lookups))
+    attempt.local(_Lookups).clear()
+    if not attempt.claim.is_over:
+        query = partial(read_outcomes, [run_id for run_id, _ in batch])
+        look_up(attempt, query, partial(_deliver, attempt, batch), is_long=len(batch) > _INLINE_RUNS)
+    done()
+
+
+def _deliver(attempt: Attempt, batch: _Lookups, outcomes: dict[str, str]) -> None:
+    if len(batch) > FEW:
+        attempt.scheduler.pace(partial(then, outcomes.get(run_id)) for run_id, then in batch)
+        return
+    for run_id, then in batch:
+        if not attempt.claim.is_over:
+            then(outcomes.get(run_id))
 
 
 def read_outcomes(run_ids: Sequence[str], reader: Reader) -> dict[str, str]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections.abc import Callable
 from concurrent.futures import Future
-from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, NamedTuple
+from decimal import Decimal
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from osprotocol import _compat
@@ -16,30 +17,23 @@ from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import SPENT, amounts
-from osprotocol._runtime.core.parts import LiveParts, StepParts
+from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.map_progress import Progress
+from osprotocol._runtime.core.pools.parts import LiveParts, StepParts
+from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
-from osprotocol._store.transaction import FunctionOperation
+from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
-from osprotocol.errors import OSProtocolError
+from osprotocol.errors import OSProtocolError, StepTimedOutError
 from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.protocol.events import STEPS_RUNNING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from decimal import Decimal
-
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.host import StepRef
-    from osprotocol._runtime.core.slots import Slots
-    from osprotocol._store.transaction import Transaction
-    from osprotocol._store.writer import Writer
-
-executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
-"""The attempt whose code or step runs in this context."""
 _LAST_TRY = 2**31 - 1
 _CHECK_INTERVAL_S = 0.5
 _LONG_US = US_PER_S // 2
@@ -52,14 +46,6 @@ _spending = threading.Lock()
 """Held while an amount is added, from whichever thread."""
 
 
-class Progress(NamedTuple):
-    """The progress that a step reports."""
-
-    current: int
-    total: int = 0
-    message: str | None = None
-
-
 _UNRECORDED = Progress(-1)
 _creating_parts = threading.Lock()
 
@@ -68,59 +54,36 @@ class RunningStep(CurrentStep):
     """One executing try of a step: what `current_step()` returns.
 
     Attributes:
-        run: the attempt of its run.
+        run: the claim on its run.
+        ref: its name and its position in the code.
         attempt: number of the try, from 1.
         call: its function and arguments.
         progress: what its code reported last; None if it did not.
         recorded_progress: the progress that the journal has.
         parts: the parts that its code sends; None if it has sent none.
-        find_key: set by an adapter whose idempotency keys do not follow its steps.
         awaited: the ids of the runs that its code waits for.
         slots: the pool of which it holds a slot; None on the event loop.
         returned_at: when the function returned or raised in its thread or process, for its timeout.
         timeout_error: set when its timeout has expired.
     """
 
-    __slots__ = (
-        "_cancelled",
-        "_is_over",
-        "_is_reporting",
-        "_key",
-        "_spent",
-        "attempt",
-        "awaited",
-        "call",
-        "find_key",
-        "name",
-        "parts",
-        "position",
-        "progress",
-        "recorded_progress",
-        "returned_at",
-        "run",
-        "slots",
-        "started_at",
-        "timeout_error",
-        "title",
-    )  # fmt: skip
-    call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
-
     def __init__(
         self,
-        run: Attempt,
-        name: str,
-        position: str,
+        steps: RunningSteps,
+        journal: Journal,
+        ref: StepRef,
         key: str | None,
         attempt: int,
         started_at: int,
-        title: str | None = None,
+        title: str | None,
+        call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]],
+        slots: Slots | None,
     ) -> None:
-        self.run = run
-        self.name = name
-        self.title = title
-        self.position = position
+        self._steps, self.journal, self.run = steps, journal, journal.claim
+        self.name, self.position = self.ref = ref
+        self.title, self.call, self.slots = title, call, slots
         self._key = key
-        self.find_key: Callable[[], str] | None = None
+        self._find_key: Callable[[], str] | None = None
         self.attempt = attempt
         self.started_at = started_at
         self.progress: Progress | None = None
@@ -128,7 +91,6 @@ class RunningStep(CurrentStep):
         self.parts: StepParts | None = None
         self._cancelled: threading.Event | None = None
         self.awaited: dict[str, None] = {}
-        self.slots: Slots | None = None
         self.returned_at: int | None = None
         self.timeout_error: Exception | None = None
         self._spent = (0, 0)
@@ -152,8 +114,8 @@ class RunningStep(CurrentStep):
 
     @property
     def idempotency_key(self) -> str:
-        if self.find_key is not None:
-            return self.find_key()
+        if self._find_key is not None:
+            return self._find_key()
         return self._key or f"{self.run.state.root_of_steps}:{self.position}"
 
     @property
@@ -162,8 +124,22 @@ class RunningStep(CurrentStep):
             self._cancelled = threading.Event()
         return self._cancelled
 
+    def use_keys(self, find_key: Callable[[], str]) -> None:
+        """Take the idempotency key from an adapter, whose keys do not follow its steps."""
+        self._find_key = find_key
+
+    def time_out(self, ms: int) -> None:
+        """Note that its timeout has expired, and tell its code."""
+        self.timeout_error = StepTimedOutError(self.run.id, self.name, ms)
+        self.cancelled.set()
+
+    def give_up(self) -> None:
+        """Tell its code that nothing waits for it any more."""
+        self.cancelled.set()
+        self._steps.has_given_up = True
+
     def _note_return(self) -> None:
-        self.returned_at = self.run.worker.clock.now()
+        self.returned_at = self.run.owner.clock.now()
 
     def _note_wait(self, run_id: str, is_waiting: bool) -> None:
         if is_waiting:
@@ -172,7 +148,7 @@ class RunningStep(CurrentStep):
             self.awaited.pop(run_id, None)
 
     def callback_url(self, name: str) -> str:
-        worker, key, name = self.run.worker, self.run.state.root_of_keys, check_name(name, "message name")
+        worker, key, name = self.run.owner, self.run.state.root_of_keys, check_name(name, "message name")
         url: Future[str] = Future()
 
         def read() -> None:
@@ -189,17 +165,17 @@ class RunningStep(CurrentStep):
         self.progress = Progress(int(current), int(total), text)
         if not self._is_reporting:  # a thread in a tight loop must not flood the event loop
             self._is_reporting = True
-            self.run.worker.on_loop(self._report_to_run)
+            self.run.owner.on_loop(self._report_to_run)
 
     def _report_to_run(self) -> None:
         self._is_reporting = False
         if self.progress is not None and not self._is_over:
-            self.run.map_progress.step_reported(self.progress)
+            self.journal.residence.track_progress().step_reported(self.progress)
 
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
             message = _compat.pop_first("current_step().log", "message", fields)
-        self.run.worker.on_loop(self.run.worker.log, self.run, "info", str(message), self.ref, fields)
+        self.run.log("info", str(message), self.ref, fields)
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
         self.add_spent((parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens")))
@@ -210,24 +186,27 @@ class RunningStep(CurrentStep):
             if not self._is_over:
                 self._spent = self._spent[0] + more[0], self._spent[1] + more[1]
                 return
-        self.run.worker.on_loop(self._record_late, more)
+        self.run.owner.on_loop(self._record_late, more)
 
     def end(self) -> None:
         """End the try, and record what it spent before any record of its outcome."""
+        del self._steps.steps[self]
+        if self.parts is not None:
+            self._steps.parts.end(self.parts)
         with _spending:
             self._is_over = True
         if self._spent == (0, 0):
             return
-        if self.run.unwinding:
+        if self.run.is_over:
             self._record_late(self._spent)
         else:
             value = encode(amounts(*self._spent))
-            self.run.out.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
+            self.journal.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
 
     def _record_late(self, spent: tuple[int, int]) -> None:
         """Record spending as a note, which counts whichever worker owns the run now."""
         key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
-        self.run.worker.writer.put_quietly(lambda transaction: transaction.apply(key, note))
+        self.run.owner.writer.put_quietly(lambda transaction: transaction.apply(key, note))
 
     def send(self, data: Any) -> None:
         self.send_part(dump_untyped(data, f"the data that step {self.name!r} sends", "shown").encode())
@@ -235,20 +214,13 @@ class RunningStep(CurrentStep):
     def send_part(self, part: bytes) -> None:
         """Send checked JSON."""
         with _creating_parts:
-            parts = self.parts = self.parts or StepParts(is_kept=self.run.workflow._keeps_stream)
+            parts = self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
         if parts.add(part):
-            self.run.worker.on_loop(self.run.worker.running.send, self)
+            self.run.owner.on_loop(self._steps.send, self)
 
     def discard_parts_of(self, position: str) -> None:
         """Tell readers that this step repeats an earlier one of its name. To them, that one has a try without parts."""
-        empty = RunningStep(self.run, self.name, position, None, _LAST_TRY, self.started_at)
-        empty.parts = StepParts(is_kept=self.run.workflow._keeps_stream)
-        self.run.worker.running.parts.end(empty)
-
-    @property
-    def ref(self) -> StepRef:
-        """Its name and its position in the code."""
-        return self.name, self.position
+        self._steps.parts.end(StepParts(self.journal, self.name, position, _LAST_TRY))
 
     @property
     def facts(self) -> dict[str, Any]:
@@ -273,7 +245,7 @@ class RunningSteps:
         self.steps: dict[RunningStep, None] = {}
         self.has_given_up = False
         self._timer: asyncio.TimerHandle | None = None
-        self._recorded_at: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._recorded_at: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
         self._errors = ErrorLog()
         self.parts = LiveParts(writer)
 
@@ -281,36 +253,30 @@ class RunningSteps:
         """Register a step that starts executing."""
         self.steps[step] = None
         if step.run.workflow._keeps_stream:
-            self.parts.begin(step)
+            self.parts.begin(StepParts(step.journal, *step.ref, step.attempt))
         if self._timer is None:
-            self._timer = step.run.loop.call_later(_CHECK_INTERVAL_S, self._record_long_steps)
-
-    def end(self, step: RunningStep) -> None:
-        """Unregister a step that has ended."""
-        del self.steps[step]
-        if step.parts is not None:
-            self.parts.end(step)
+            self._timer = step.run.owner.loop.call_later(_CHECK_INTERVAL_S, self._record_long_steps)
 
     def send(self, step: RunningStep) -> None:
         """Schedule a write of a step's parts, unless they come from the thread of a step that was abandoned."""
-        if step in self.steps:
-            self.parts.wait(step)
+        if step in self.steps and step.parts is not None:
+            self.parts.wait(step.parts)
 
     def of(self, run: int) -> list[RunningStep]:
         """Return the running steps of a run."""
-        return [step for step in self.steps if step.run.key == run and not step.run.unwinding]
+        return [step for step in self.steps if step.run.key == run and not step.run.is_over]
 
     def _record_long_steps(self) -> None:
         """Record the long-running steps and their progress, in one commit for all runs."""
         self._timer = None
         now = self._clock.now()
-        changed: dict[Attempt, list[RunningStep]] = {}
-        since: dict[Attempt, int] = {}
+        changed: dict[Claim, list[RunningStep]] = {}
+        since: dict[Claim, int] = {}
         for step in self.steps:
             if now - step.started_at < _LONG_US:
                 break
             since.setdefault(step.run, step.started_at)
-            if step.recorded_progress != step.progress and not step.run.unwinding:
+            if step.recorded_progress != step.progress and not step.run.is_over:
                 changed.setdefault(step.run, []).append(step)
         commands: list[tuple[int, c.Record]] = []
         for run, steps in changed.items():
@@ -325,7 +291,7 @@ class RunningSteps:
                     step.recorded_progress = step.progress
                     facts.append(step.facts)
                 entry = c.Entry(STEPS_RUNNING, value=encode({"steps": facts}))
-                commands.append((run.key, c.Record(run.epoch, (entry,), run.out.retrying)))
+                commands.append((run.key, c.Record(run.epoch, (entry,), steps[0].journal.out.retrying)))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
         if self.steps:

@@ -7,26 +7,21 @@ so that three answers are possible: the same call, a different call, and uncerta
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextvars import copy_context
 from enum import IntEnum
 from functools import cached_property
 from hashlib import sha256
 from operator import eq
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from osprotocol._definition.callables import origin_of
 from osprotocol._definition.lambdas import lambdas_in
-from osprotocol._runtime.arguments import MARK, WHOLE, Arguments
-from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.operations.surroundings import Surroundings, bytecode_words
-from osprotocol._runtime.scope import Scope
+from osprotocol._runtime.calls.arguments import Arguments
+from osprotocol._runtime.calls.scope import Scope
+from osprotocol._runtime.calls.surroundings import Surroundings, bytecode_words
+from osprotocol._runtime.records import MARK, WHOLE, Recorded
 from osprotocol._values.inspection.kinds import kind_of
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.records import Recorded
-    from osprotocol.workflow import StepDefinition
+from osprotocol.workflow import StepDefinition
 
 _DIGEST_CHARACTERS = 12
 _OPAQUE, _UNKNOWN, _CUT, _ITERATORS = "o", "u", "x", "i"
@@ -254,25 +249,6 @@ class Identity:
             return Likeness.ALIKE if is_unseen else Likeness.SAME
         is_certain = recorded[:WHOLE] in arguments.old_digests and not (self._has_surroundings or is_unseen)
         return Likeness.SAME if is_certain else Likeness.ALIKE
-
-
-def identify(attempt: Attempt, definition: StepDefinition, arguments: Arguments) -> Identity:
-    """Return the identity of a call, from its function and its live arguments."""
-    replay, workflow = attempt.replay, attempt.workflow
-    scope = replay.scope or Scope(workflow.function)
-    if attempt.out.seen or replay.recorded or replay.reusable:  # a run with one step does not need it again
-        replay.scope = scope
-    code = None if workflow.version else workflow.code
-    return Identity(scope, code, definition, arguments, (own_variables(attempt), attempt.id))
-
-
-def own_variables(attempt: Attempt) -> list[tuple[str, Any]]:
-    """Return the context variables that the workflow's code has set. Those of a framework in `ctx.host` are ignored."""
-    found, initial = [], attempt.worker.variables
-    for variable, value in copy_context().items() if hosting.get() is None else ():
-        if variable.name[:11] != "osprotocol_" and initial.get(variable, initial) is not value:
-            found.append((variable.name, value))
-    return found
 
 
 def had_iterators(recorded: Recorded) -> bool:

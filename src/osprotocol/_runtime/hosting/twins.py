@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from itertools import count
 
-from osprotocol._runtime.core.lineage import Lineage
+from osprotocol._runtime.hosting.lineage import Lineage
 from osprotocol._runtime.marks import Mark, Subject
 
 

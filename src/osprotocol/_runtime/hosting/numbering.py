@@ -7,23 +7,19 @@ import contextvars
 import hashlib
 from collections.abc import Callable, Coroutine
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import HOSTED, host_of
-from osprotocol._runtime.arguments import Arguments
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.calls.describe import Arguments
+from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.core.lineage import Lineage, lineage
-from osprotocol._runtime.core.mismatch import Difference
-from osprotocol._runtime.core.patches import take_own_patch
-from osprotocol._runtime.core.twins import MixedUpError, Twins
+from osprotocol._runtime.hosting.lineage import Lineage, lineage
+from osprotocol._runtime.hosting.twins import MixedUpError, Twins
 from osprotocol._runtime.marks import Mark, Subject, short_digest, subject_of
-from osprotocol._runtime.scope import Scope
+from osprotocol._runtime.records import Recorded
 from osprotocol.workflow import Workflow, step_definition
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.records import Recorded
 
 _NUMBER_BYTES = 5
 _IDENTIFYING = {
@@ -51,7 +47,7 @@ class Numbering:
     def __init__(self, attempt: Attempt, position: str) -> None:
         self._attempt, self.position = attempt, position
         self._twins: dict[str, Twins] = {}
-        self.root = Lineage(attempt.replay.scope or Scope(attempt.workflow.function), set())
+        self.root = Lineage(attempt.caller.scope, set())
 
     @property
     def caller(self) -> Lineage:
@@ -91,12 +87,12 @@ class Numbering:
     def takes_patch(self, name: str, *, is_recorded: bool) -> bool:
         """Return False where a release up to 0.2.0 may have got before. The answer is the same in every pass."""
         attempt, replay = self._attempt, self._attempt.replay
-        if replay.counts_draws(attempt.state):  # no such release has executed the run
+        if replay.counts_draws(attempt.claim.state):  # no such release has executed the run
             attempt.out.require_format(STABLE_REPLAY)
             return True
         last = replay.last_delivered
-        if not is_recorded and (attempt.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
-            take_own_patch(attempt, self.position, name)
+        if not is_recorded and (attempt.journal.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
+            attempt.journal.take_patch(self.position, name)
         return (self.position, name) in replay.patches
 
     def records_of(self, name: str, arguments: Any, content: Any = None) -> list[Recorded]:
@@ -106,7 +102,7 @@ class Numbering:
             return []
         own = self.records.get(f"{prefix}1")
         found = [own] if own else [one for position, one in self.records.items() if position.startswith(prefix)]
-        reusable = () if host_of(f"{prefix}1") in replay.diverged else replay.reusable.by_id
+        reusable = () if host_of(f"{prefix}1") in self._attempt.matcher.diverged else replay.reusable.by_id
         return [one for one in found if one.position in replay.recorded or (id(one) in reusable and not one.failure)]
 
     @cached_property
@@ -191,7 +187,7 @@ class Numbering:
             )
             raise asyncio.CancelledError("the run no longer runs here") from None
         if self._attempt.replay.reusable and self._twins_of(call).has_replaced(caller, turn, subject, label):
-            self._attempt.replay.diverged.add(host_of(self.position) or self.position)
+            self._attempt.matcher.diverged.add(host_of(self.position) or self.position)
         if not (subject.exact or self.root.born):
             return label, None  # no other task runs concurrently
         mark = Mark(

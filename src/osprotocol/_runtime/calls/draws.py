@@ -9,16 +9,12 @@ from __future__ import annotations
 
 from collections import Counter
 from contextvars import ContextVar
-from typing import TYPE_CHECKING
 
 from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
-from osprotocol._runtime.core.patches import take_own_patch
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.marks import SEPARATOR, short_digest
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import COUNTED_DRAWS, Replay
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.replay import Replay
 
 _MARK = f"{SEPARATOR}#"
 _UNSURE = "?"
@@ -36,11 +32,8 @@ class Draws:
         unconfirmed: the checksums of the calls that a retry has set aside.
     """
 
-    def __init__(self, attempt: Attempt) -> None:
-        replay = attempt.replay
-        self.are_counted = replay.counts_draws(attempt.state)
-        if self.are_counted:
-            take_own_patch(attempt, *COUNTED_DRAWS)
+    def __init__(self, replay: Replay, state: RunState) -> None:
+        self.are_counted = replay.counts_draws(state)
         self._unmarked = _UNSURE if not self.are_counted and _has_room_for_draws(replay) else ""
         calls = (one for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
         self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
@@ -61,13 +54,13 @@ class Draws:
         self._counts[branch, kind] += 1
         return f"{self._key_by_group.get(group, '')}/{number}/{kind}{self._counts[branch, kind]}"
 
-    def note_seen(self, attempt: Attempt, position: str, kind: str, key: str) -> None:
+    def note_seen(self, position: str, key: str, *, is_late_uuid: bool) -> None:
         """Note that the user's code has a draw, which it may pass to any later call."""
         digest = int(short_digest(key.encode()), 16)
         _seen.set(_seen.get() + digest)
         for group in groups_around(position):
             self._sum_by_group[group] += digest
-        self._has_late_uuid |= kind == "uuid" and (attempt.has_new_outcome or attempt.replay.is_past_retry)
+        self._has_late_uuid |= is_late_uuid
 
     def join(self, group: str) -> None:
         """Note that the code behind a group has the draws of its branches."""

@@ -1,0 +1,54 @@
+"""The members that `testing.watching.Placed` inherited from `Attempt` up to 0.3.0. Nothing of ours uses them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from operator import attrgetter
+from typing import Any
+
+from osprotocol._compat import _find
+
+_ATTRIBUTES = """claim.id claim.key claim.epoch claim.state claim.workflow claim.seen unwinding=claim.is_over
+worker.stall scheduler.answers scheduler.branches scheduler.busy scheduler.moved scheduler.pacer scheduler.root
+scheduler.pending_lookups scheduler.runnable scheduler.waits is_held=gate.is_paused spreading_cancels=gate._spreading
+scheduler.awaited_requests residence.is_idle journal.has_new_outcome journal.last journal.unread caller.draws
+cancel_delivered=cancellation.is_delivered cancellation.draining cancellation.stragglers cancellation.threads
+misuse=diagnostics.error diagnostics.ignores_unwind diagnostics.unawaited diagnostics.warned_locations
+matcher.replaced worker.loop"""
+_METHODS = """reclaim=claim.renew scheduler.branch_here scheduler.cancel_branch scheduler.on_branch_suspended
+scheduler.pace scheduler.resolve scheduler.set_awaits_foreign scheduler.throw gate.is_blocked residence.activate
+on_write_rejected=claim.lose residence.fence residence.leave residence.park residence.park_now journal.has_outcome
+journal.is_new journal.on_read_failed journal.read journal.replayed queue=journal.deliver cancellation.judged
+misused=diagnostics.record diagnostics.on_never_awaited diagnostics.verdict"""
+_COROUTINES = "scheduler.outcome scheduler.wait_on journal.conclude"
+_DERIVED: dict[str, Callable[[Any], object]] = {
+    "executing": lambda one: one.claim.phase in ("loading", "executing"),
+    "is_parked": lambda one: one.claim.phase in ("warm", "evicted"),
+    "fenced": lambda one: one.claim.phase == "fenced",
+    "is_paused": lambda one: "queue" in one.gate.holds,
+    "stopping": lambda one: "shutdown" in one.gate.holds,
+    "judging": lambda one: "cancel" in one.residence.verdicts,
+    "timing_out": lambda one: "timeout" in one.residence.verdicts,
+    "map_progress": lambda one: one.residence.track_progress(),
+    "settle_timers": lambda one: len(one.local(_find("_runtime.hosting.hosted.IdleChecks"))),
+    "child_outcomes": lambda one: one.local(_find("_runtime.operations.child_outcomes._Lookups")) or None,
+}
+
+
+def add_old_members(kind: type) -> None:
+    """Give a subclass of `Attempt` the old members. In the tables, ``old=path`` marks one that was renamed."""
+    for name, derive in _DERIVED.items():
+        setattr(kind, name, property(derive))
+    for table in (_ATTRIBUTES, _METHODS, _COROUTINES):
+        for name, _, path in (word.rpartition("=") for word in table.split()):
+            setattr(kind, name or path.partition(".")[2], _member(table, attrgetter(path)))
+
+
+def _member(table: str, find: Callable[[Any], Any]) -> object:
+    def call(self: Any, *args: Any, **kwargs: Any) -> Any:
+        return find(self)(*args, **kwargs)
+
+    async def call_async(self: Any, *args: Any, **kwargs: Any) -> Any:
+        return await call(self, *args, **kwargs)
+
+    return {_ATTRIBUTES: property(find), _METHODS: call, _COROUTINES: call_async}[table]

@@ -1,0 +1,235 @@
+"""Compares a call with the records: the one at its position, and those of earlier attempts. It has no effects.
+
+Changed code may replace a step that has only failed, and ask an open question in other words.
+
+A retry executes again what failed. What the code did after it saw the failure may differ now, so those records lose
+their positions. But if the code repeats such a call, its effect has already happened, and it is not executed again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
+
+from osprotocol._lifecycle.positions import host_of, is_beside, parts
+from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
+from osprotocol._runtime.calls.identity import Likeness
+from osprotocol._runtime.calls.mismatch import (
+    INPUT,
+    NEW_ID,
+    Conflict,
+    Difference,
+    Match,
+    difference_of,
+    misfit,
+    uncertain_call_request,
+)
+from osprotocol._runtime.calls.run_inputs import is_same_input
+from osprotocol._runtime.records import WHOLE, Recorded, ReusableRecords
+from osprotocol._runtime.replay import Replay
+from osprotocol._values.json import digest as digest_of
+from osprotocol.errors import InvalidValueError
+
+__all__ = [
+    "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "difference_of", "is_edit_of",
+    "is_same_input", "misfit", "uncertain_call_request",
+]  # fmt: skip
+
+_SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
+_ID_START, _ID_END = 8, 6
+
+
+class Matcher:
+    """Gives the records to the calls of one pass. `accounting.py` finds those that no call claims.
+
+    Attributes:
+        new_calls: by position, the calls without a record that wait until all records are claimed.
+        replaced: positions at which changed code replaced an operation that had started.
+        diverged: the `ctx.host` positions whose code has departed from the attempt whose records it may reuse.
+    """
+
+    def __init__(self, caller: Caller) -> None:
+        self._caller, self._replay = caller, caller.replay
+        self.new_calls: dict[str, OperationCall] = {}
+        self.replaced: set[str] = set()
+        self.diverged: set[str] = set()
+
+    def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
+        """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
+        caller, replay = self._caller, self._replay
+        recorded = replay.recorded.get(position)
+        if recorded is None:
+            if replay.unclaimed or replay.cursor < len(replay.order):
+                self.new_calls[position] = call
+            return None
+        replay.unclaimed.pop(position, None)
+        if recorded.name == "attention" and recorded.is_attention:
+            return None
+        parts = None
+        if recorded.kind == call.kind and recorded.name == call.name and (parts := call.differing(recorded)) is None:
+            if caller.draws is not None:
+                caller.draws.confirm(position, recorded)
+            return recorded
+        if recorded.kind == call.kind and call.is_accepted(recorded):
+            return recorded
+        may_replace = recorded.is_tentative and call.may_replace(recorded) and recorded.code != caller.workflow.code
+        return Conflict(recorded, parts, may_replace)
+
+    def forget_new_calls(self) -> None:
+        """Note that all records are claimed, so that those calls begin."""
+        self.new_calls.clear()
+
+    def replace(self, position: str) -> None:
+        """Settle a conflict in favour of the call."""
+        self.replaced.add(position)
+        self._replay.replace(position)
+
+    # ------------------------------------------------------------ after a retry
+
+    def find_undone(self, call: DescribedStep) -> Match | None:
+        """Return the step without a result that a call executes again. The call keeps its idempotency key."""
+        here = _best_match(self._replay.undone.at(call.position), call)
+        if here is not None and here.likeness is Likeness.SAME:
+            return here
+        moved = _best_match(_equal_records(self._replay.undone, call), call)
+        return moved if moved is not None and moved.likeness >= Likeness.ALIKE else here
+
+    def find_reusable(self, call: DescribedStep) -> Match | None:
+        """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
+        reusable, position, name, identity = self._replay.reusable, call.position, call.name, call.identify()
+        found = _best_match(chain(reusable.at(position), _equal_records(reusable, call)), call)
+        undone = self.find_undone(call)
+        has_failed = undone is not None and undone.likeness >= Likeness.ALIKE
+        if found is not None and found.likeness is Likeness.SAME:
+            # The call that failed here and the one that succeeded elsewhere may belong to objects that look alike.
+            is_twin = has_failed and undone and undone.recorded.position == position != found.recorded.position
+            return found._replace(likeness=Likeness.ALIKE) if is_twin and identity.has_objects else found
+        if not has_failed and (found is None or found.likeness is Likeness.CHANGED):
+            others = (
+                reusable.with_arguments(name, identity.arguments.digest),
+                reusable.with_other_parts(name, identity.digest),
+                reusable if identity.arguments.is_restated else (),  # an old digest of them may be any
+            )
+            found = _best_match(chain(reusable.at(position), *others), call)
+        if found is None or (has_failed and found.likeness is Likeness.CHANGED):
+            return None
+        failure = found.recorded.failure
+        return found if failure is None or failure.get("terminal") else None  # a retry tries failed steps again
+
+    def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, str | None]:
+        """Return the idempotency key that a step had before, at whatever position, and the digest for its records.
+
+        If a different step was called at its position, the two must not share a key.
+        """
+        digest = call.digest if recorded is None else recorded.digest
+        if recorded is None and self._replay.undone and (undone := self.find_undone(call)):
+            recorded = undone.recorded
+            self._replay.undone.remove(recorded)
+            if any(recorded.digest == one.digest for one in call.identify().variants):
+                digest = recorded.digest  # by which a replay sees that this call has taken the key
+            if self._caller.draws is not None:
+                self._caller.draws.confirm(call.position, recorded)
+        if recorded is not None:
+            return recorded.key or f"{root}:{recorded.position}", digest
+        if call.position not in self._replay.displaced:
+            return None, digest
+        text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
+        return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", digest
+
+    def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
+        """Take the reusable record of a call other than that of a step."""
+        reusable = self._replay.reusable
+        found = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
+        if found is None and call.has_unstable_digest():
+            found = next(filter(call.can_reuse, reusable.with_name(call.kind, call.name)), None)
+            if found is not None:
+                reusable.remove(found)
+        return found
+
+    def take_moved_answer(self, position: str, call: OperationCall) -> Recorded | None:
+        """Take the oldest message or answer for the same request in the same branch, if its position has changed."""
+        replay, branches = self._replay, parts(position)[1::2]
+        requests = replay.reusable.with_name(call.kind, call.name)
+        found = next((one for one in requests if parts(one.position)[1::2] == branches and call.can_reuse(one)), None)
+        if found is None or found.position == position or not (call.name == "message" or _is_next(replay, found)):
+            return None
+        replay.reusable.remove(found)
+        return found
+
+    def note_divergence(self, position: str) -> None:
+        """Mark hosted code as diverged if it has a step where another step's outcome is still reusable."""
+        if (host := host_of(position)) and any(one.failure is None for one in self._replay.reusable.at(position)):
+            self.diverged.add(host)
+
+    def suspects(self, call: OperationCall) -> list[Match]:
+        """Return the unclaimed records that a new call may repeat, because a value that we supply has changed."""
+        draws, replay = self._caller.draws, self._replay
+        records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
+        ends = self._caller.run_id[:_ID_START], self._caller.run_id[-_ID_END:]
+        if self._caller.has_read_new_id and any(map(call.mentions, ends)):
+            has_shifted = draws is not None and draws.are_in_doubt
+            alike = (one for one in records if has_shifted or _differs_only_in(ends, call, one))
+            return [Match(one, Likeness.CHANGED, f"it has the id of this run: {NEW_ID}") for one in alike]
+        if draws is None or not draws.are_in_doubt:
+            return []
+        return [Match(one, Likeness.CHANGED, _SHIFTED) for one in records if draws.may_have_shifted(one)]
+
+    def take_accepted(self, position: str, call: OperationCall, digest: str) -> Recorded:
+        """Take the completed record that a person has accepted for a call.
+
+        Raises:
+            InvalidValueError: another call has taken it.
+        """
+        accepted = self._replay.reusable.take(position, call.kind, call.name, digest)
+        if accepted is None or accepted.completed is None:
+            what = f"the outcome that was accepted for {call.kind} {call.name!r}"
+            raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
+        return accepted
+
+
+def _equal_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
+    name, identity = call.name, call.identify()
+    for variant in (identity, *identity.variants):
+        yield from reusable.with_digest(name, variant.digest)
+    if reusable.has_old_steps:
+        for whole in dict.fromkeys(identity.arguments.old_digests):
+            yield from reusable.with_arguments(name, whole)
+
+
+def _best_match(records: Iterable[Recorded], call: DescribedStep) -> Match | None:
+    best: Match | None = None
+    for one in records:
+        if (one.kind, one.name) == ("step", call.name):
+            likeness = call.identify().likeness(one, in_place=one.position == call.position)
+            if likeness > (Likeness.OTHER if best is None else best.likeness):
+                best = Match(one, likeness)
+            if likeness is Likeness.SAME:
+                break
+    return best
+
+
+def _is_next(replay: Replay, answer: Recorded) -> bool:
+    """Return whether the code has repeated the calls that led to an answer. If not, it may be about something else."""
+    since, until = parts(replay.reusable.last_taken), parts(answer.position)
+    since = since if since < until and not is_beside(replay.reusable.last_taken, answer.position) else ()
+    skipped = (one.position for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
+    is_skipped = any(since < parts(at) < until and not is_beside(at, answer.position) for at in skipped)
+    return not (is_skipped or host_of(answer.position))
+
+
+def _differs_only_in(texts: tuple[str, ...], call: OperationCall, recorded: Recorded) -> bool:
+    parts = (repr(part).lower() for part in (call.differing(recorded) or {}).values())
+    return all(any(text in part for text in texts) for part in parts)
+
+
+def _may_have_effect(recorded: Recorded) -> bool:
+    return recorded.kind == "child" or recorded.failure is None
+
+
+def is_edit_of(call: OperationCall, recorded: Recorded) -> bool:
+    """Return whether a hosted call may keep a record whose position derives from other arguments."""
+    if (call.kind, call.name) != (recorded.kind, recorded.name):
+        return False
+    if call.kind == "step" and (call.digest or "")[:WHOLE] == (recorded.digest or "")[:WHOLE]:
+        return False  # an equal call of another task
+    return call.differing(recorded) is None or (recorded.is_tentative and call.may_replace(recorded))

@@ -1,0 +1,247 @@
+"""Describes a call: what its record keeps, so that a later pass or attempt can recognize it."""
+
+from __future__ import annotations
+
+import contextvars
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any, Protocol, TypeAlias
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, excerpt, named, shown, titled, unpacked
+from osprotocol._runtime.calls.draws import Draws
+from osprotocol._runtime.calls.identity import Identity, had_iterators
+from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
+from osprotocol._runtime.calls.scope import Scope, cells_of
+from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
+from osprotocol._runtime.records import MARK, Recorded, describe
+from osprotocol._runtime.replay import Replay
+from osprotocol._values.identity.copies import Copier
+from osprotocol._values.large import expanded
+from osprotocol.errors import InvalidValueError
+from osprotocol.workflow import StepDefinition, Workflow, step_definition
+
+__all__ = [
+    "BLURRED", "TOPIC", "Arguments", "Caller", "DescribedStep", "Identity", "OperationCall", "Scope",
+    "arguments_digest", "cells_of", "child_digest", "copied", "had_iterators", "has_changed", "old_child_digest",
+    "shown", "titled", "unpacked",
+]  # fmt: skip
+
+CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+
+
+class Commits(Protocol):
+    """The writes of a pass. `seen` is 0 until its code depends on one."""
+
+    seen: int
+
+
+@dataclass(slots=True)
+class Caller:
+    """One pass through a run's code: what its calls depend on besides their arguments.
+
+    Attributes:
+        variables: the context variables with which the code began.
+        hosting: is set in the tasks of a `ctx.host`.
+        draws: None until the code draws a value.
+        has_read_new_id: the run is a retry or fork, and its code has read `ctx.id`.
+        inherited_closure: a step, such as a lambda or a method, whose outcome the pass has from another run.
+    """
+
+    workflow: Workflow[..., Any]
+    run_id: str
+    replay: Replay
+    commits: Commits
+    variables: contextvars.Context
+    hosting: contextvars.ContextVar[Any]
+    draws: Draws | None = None
+    has_read_new_id: bool = False
+    inherited_closure: str | None = None
+    _scope: Scope | None = None
+
+    @property
+    def scope(self) -> Scope:
+        """What exists outside the run."""
+        return self._scope or Scope(self.workflow.function)
+
+    def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
+        """Return the identity of a step's call, from its function and its live arguments."""
+        scope, code = self.scope, None if self.workflow.version else self.workflow.code
+        if self.commits.seen or self.replay.recorded or self.replay.reusable:  # a run with one step needs it once
+            self._scope = scope
+        return Identity(scope, code, definition, arguments, (self.own_variables(), self.run_id))
+
+    def own_variables(self) -> list[tuple[str, Any]]:
+        """Return the context variables that the code has set. Those of a framework in `ctx.host` are ignored."""
+        found, initial = [], self.variables
+        for variable, value in contextvars.copy_context().items() if self.hosting.get() is None else ():
+            if variable.name[:11] != "osprotocol_" and initial.get(variable, initial) is not value:
+                found.append((variable.name, value))
+        return found
+
+    def begin_draws(self, state: RunState) -> Draws:
+        """Start counting the draws."""
+        self.draws = Draws(self.replay, state)
+        return self.draws
+
+    def note_new_id(self) -> None:
+        """Set `has_read_new_id`."""
+        self.has_read_new_id = True
+
+    def note_inherited_closure(self, step: str) -> None:
+        """Set `inherited_closure`."""
+        self.inherited_closure = step
+
+
+class OperationCall:
+    """The operation that the code calls at a position. Steps, child runs and requests extend it."""
+
+    __slots__ = ("digest", "kind", "name")
+
+    def __init__(self, kind: str, name: str, digest: str | None = None) -> None:
+        self.kind = kind
+        self.name = name
+        self.digest = digest
+
+    @property
+    def description(self) -> str:
+        """The operation in words."""
+        return describe(self.kind, self.name)
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        """Return the arguments that differ from the recorded ones; None if none does."""
+        return None
+
+    def can_reuse(self, offered: Recorded) -> bool:
+        """Return whether a reusable record is the outcome of this call."""
+        return self.differing(offered) is None
+
+    def may_replace(self, tentative: Recorded) -> bool:
+        """Return whether changed code may make this call in place of an operation that nothing depends on."""
+        return tentative.kind != "request"
+
+    def has_unstable_digest(self) -> bool:
+        """Return whether the same call may have had another digest before an upgrade, at any position."""
+        return False
+
+    def is_accepted(self, recorded: Recorded) -> bool:
+        """Return whether a person has accepted a record for this call."""
+        return (self.name, self.digest) in recorded.accepted
+
+    def show(self) -> dict[str, Any]:
+        """Return the arguments, for a person to decide by."""
+        return {}
+
+    def mentions(self, text: str) -> bool:
+        """Return whether its data contains a lowercase text, in any case."""
+        return text in repr(self.show()).lower()
+
+    def load(self, outcome: str) -> object:
+        """Return the recorded outcome as the code would receive it.
+
+        Raises:
+            Exception: it does not fit the current type.
+        """
+        return outcome
+
+
+class DescribedStep(OperationCall):
+    """The call of a step. Its `digest` covers only the data in its arguments until `complete` is called.
+
+    Attributes:
+        copies: of its arguments, if they contain more than numbers and strings.
+        identity: once `identify` was called, and until the step executes.
+    """
+
+    __slots__ = ("arguments", "caller", "copies", "definition", "identity", "position")
+
+    def __init__(self, caller: Caller, position: str, definition: StepDefinition, arguments: Arguments) -> None:
+        self.kind, self.name, self.digest = "step", definition.options.name, arguments.digest
+        self.caller, self.position, self.definition, self.arguments = caller, position, definition, arguments
+        self.copies: CallArguments | None = None
+        self.identity: Identity | None = None
+
+    def complete(self) -> None:
+        """Give a call that is not replayed the digest for its records, and copy its arguments."""
+        arguments, origin = self.arguments, self.definition.origin
+        if arguments.content is None and origin and not self.caller.own_variables():
+            parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
+            self.digest = f"{arguments.digest}{parts}{MARK}{origin}"
+        else:
+            self.digest = self.identify().digest
+        if arguments.content is not None:
+            self.copies = copied(arguments.args, arguments.kwargs)
+
+    @property
+    def original_arguments(self) -> CallArguments:
+        """Its arguments as they were at the call, whatever other branches do to them later."""
+        return self.copies or (self.arguments.args, self.arguments.kwargs)
+
+    def identify(self) -> Identity:
+        """Return its identity, computed once from its function and its live arguments."""
+        if self.identity is None:
+            self.identity = self.caller.identify(self.definition, self.arguments)
+        return self.identity
+
+    def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
+        replay, position = self.caller.replay, self.position
+        records = (replay.recorded.get(position), *replay.reusable.at(position), *replay.undone.at(position))
+        known = {(one.name, one.digest) for one in records if one is not None and one.kind == "step"}
+        if not any(MARK not in (digest or "") for _, digest in known):
+            return
+        definition, arguments = step_definition(fn), Arguments(args, kwargs)
+        if (definition.options.name, arguments.old_digests[1]) in known:
+            self.definition = replace(definition, result=step_definition(_untyped).result)
+            self.name, self.digest = definition.options.name, arguments.digest
+            self.arguments = arguments
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        parts = self.arguments.differing(recorded.digest)
+        if parts is not None:
+            return named(self.definition.function, parts)
+        caller = self.caller
+        is_inherited = caller.has_read_new_id and recorded.code is None and not caller.replay.has_old_claim
+        return {"closure": caller.run_id} if is_inherited and self._holds(caller.run_id) else None
+
+    def mentions(self, text: str) -> bool:
+        return super().mentions(text) or self._holds(text) or text in repr(self.identify().surroundings.attributes)
+
+    def _holds(self, text: str) -> bool:
+        return not self.definition.origin and text in repr(self.identify().surroundings.held)
+
+    def is_accepted(self, recorded: Recorded) -> bool:
+        digests = (
+            (self.digest, self.arguments.released.digest, *self.arguments.old_digests) if recorded.accepted else ()
+        )
+        return any((self.name, digest) in recorded.accepted for digest in digests)
+
+    def show(self) -> dict[str, Any]:
+        return named(self.definition.function, shown(*self.original_arguments))
+
+    def excerpt(self, failures: int) -> dict[str, Any]:
+        """Return an excerpt of the arguments for the record of the first failure. Other records have only digests."""
+        args, kwargs = self.arguments.args, self.arguments.kwargs
+        if failures > 1 or not (args or kwargs):
+            return {}
+        return {"arguments": excerpt(self.definition.function, args, kwargs)}
+
+    def load(self, outcome: str) -> object:
+        return self.definition.result.load(expanded(outcome))
+
+
+def _untyped() -> Any:
+    """Stand in for a partial's function, whose annotations the first release did not read."""
+
+
+def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> CallArguments:
+    """Return copies of the arguments, which a step may change: its workflow would not see a change after a replay.
+
+    Raises:
+        InvalidValueError: they are nested too deeply.
+    """
+    copy = Copier().copy
+    try:
+        return tuple(map(copy, args)), copy(kwargs) if kwargs else {}
+    except RecursionError:
+        raise InvalidValueError("an argument", (("$", "is nested too deeply to be copied"),)) from None

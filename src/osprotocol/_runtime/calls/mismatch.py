@@ -1,0 +1,157 @@
+"""The verdicts other than "the same call", and how they are put to a person."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from osprotocol._runtime.calls.describe import Caller, OperationCall
+from osprotocol._runtime.calls.identity import Likeness
+from osprotocol._runtime.failures import text_of
+from osprotocol._runtime.records import Recorded
+from osprotocol._values.json import encode
+from osprotocol._values.large import needs_loading
+from osprotocol._values.redaction import redact
+from osprotocol.errors import InvalidValueError
+from osprotocol.protocol.large import preview
+
+INPUT = "input"
+"""The key of a mismatch in the run's input."""
+SHOWN_CHARACTERS = 2_000
+NEW_ID = "ctx.id is new in each retry and fork, so use ctx.root_id for what has to stay the same"
+_PROBLEMS = 5
+
+
+class Conflict(NamedTuple):
+    """The record of another call at a position, the `parts` that differ, and whether changed code may replace it."""
+
+    recorded: Recorded
+    parts: dict[str, Any] | None
+    may_replace: bool
+
+
+class Difference(NamedTuple):
+    """Where the code and its journal disagree.
+
+    Attributes:
+        key: position in the code; ``input`` for the run's input.
+        recorded: describes the record at that position.
+        asked: describes the call that the code makes.
+        text: both in one sentence.
+        values: for a person to decide by: the call's `arguments`, the recorded `result`, a value's `problems`.
+        accept: the name and digest under which the record would match the call; None if it never can.
+        may_replace: this code may replace the record as soon as no worker has the code that wrote it.
+        is_same_code: this code also wrote the record.
+    """
+
+    key: str
+    recorded: str
+    asked: str
+    text: str
+    values: dict[str, Any]
+    accept: tuple[str, str | None] | None = None
+    may_replace: bool = False
+    is_same_code: bool = False
+
+    @property
+    def prompt(self) -> str:
+        """The text of the attention request, with advice."""
+        advice = "The run continues when a worker has code that matches the journal"
+        if self.is_same_code:
+            advice = (
+                "The code has not changed, so it is not deterministic: move the part that varies into a step, "
+                "or use ctx.now(), ctx.uuid() or ctx.random()"
+            )
+        if self.accept is not None:
+            effect = "continue without these fields" if self.key == INPUT else "use the recorded result"
+            advice += f"; or answer 'accept' to {effect}"
+        return f"{self.text}. Nothing new was executed. {advice}."
+
+    @property
+    def payload(self) -> dict[str, Any]:
+        """The payload of the attention request, including what the answer ``accept`` needs."""
+        payload = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
+        if self.accept is not None:
+            payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
+        return payload
+
+
+def difference_of(
+    conflict: Conflict, asked: OperationCall, caller: Caller, load_large: Callable[[str], str]
+) -> Difference:
+    """Describe a conflict. `load_large` returns the text of a record with its large value."""
+    position, (recorded, parts, may_replace) = conflict.recorded.position, conflict
+    in_journal, in_code = recorded.description, asked.description
+    text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
+    if parts is not None and in_journal == in_code:
+        in_code = f"{in_code} with other arguments ({', '.join(parts)})"
+        text = f"At position {position}, the code has {in_code} than the journal"
+    if parts is not None and caller.has_read_new_id:
+        text = f"{text}. {NEW_ID}"
+    # A secret that is passed to a step is written nowhere.
+    values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
+    if recorded.completed is not None and recorded.completed.type == "step.completed":
+        values["result"] = preview(recorded.completed.value)[0]
+    accept = (asked.name, asked.digest) if _can_substitute(recorded, asked, load_large) else None
+    is_same_code = recorded.code == caller.workflow.code
+    return Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code)
+
+
+def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callable[[str], str]) -> bool:
+    """Return whether a record may be accepted for another call. A person's approval never may."""
+    if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
+        return False
+    if recorded.completed is None or recorded.completed.type == "step.failed":
+        return recorded.completed is not None or recorded.kind == "child"
+    outcome = recorded.completed.value or "null"
+    outcome = load_large(outcome) if needs_loading(outcome) else outcome
+    try:
+        asked.load(outcome)
+    except Exception:  # noqa: BLE001 - a type of the user's may raise anything
+        return False
+    return True
+
+
+def _shown(values: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
+
+
+def misfit(key: str, what: str, error: Exception) -> Difference:
+    """Describe a stored value that its current type rejects."""
+    problems = [("$", f"{type(error).__name__}: {text_of(error)}")]
+    if isinstance(error, InvalidValueError):
+        problems = list(error.problems)[:_PROBLEMS]
+    details = "; ".join(f"{path}: {message}" for path, message in problems)
+    values = {"problems": [{"path": path, "message": message} for path, message in problems]}
+    text = f"The stored {what} no longer fits its type: {details}"
+    return Difference(key, f"the {what}", f"a value that fits: {details}", text, _shown(values))
+
+
+class Match(NamedTuple):
+    """A record, and how a call compares with it. `doubt` says why other arguments do not prove another call."""
+
+    recorded: Recorded
+    likeness: Likeness
+    doubt: str | None = None
+
+
+def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str, dict[str, Any]]:
+    """Return the prompt and the payload of the request that asks a person whether a call was made before."""
+    recorded, outcome = match.recorded, match.recorded.completed
+    why = "its function, its object or an argument that is not data cannot be compared"
+    if match.likeness is Likeness.CHANGED:
+        why = "its function, its object, a context variable, or an argument's type or attributes have changed"
+    accept = "" if outcome is None else "'accept' to use the earlier outcome, "
+    what = "Step" if recorded.kind == "step" else "Child run"
+    prompt = (
+        f"{what} {name!r} at position {position} may be the call that an earlier attempt made at position "
+        f"{recorded.position}, but {match.doubt or why}. It was not executed. Answer 'retry' to execute it, "
+        f'{accept}or {{"action": "skip", "value": ...}} to give its result instead.'
+    )
+    payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
+    if outcome is not None:
+        payload["accept"] = {"name": recorded.name, "digest": recorded.digest}
+        result = preview(outcome.value)[0] if outcome.type == "step.completed" else None
+        if result is not None and len(encode(result)) <= SHOWN_CHARACTERS:
+            payload["result"] = result
+    return prompt, payload

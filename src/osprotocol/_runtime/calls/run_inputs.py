@@ -1,0 +1,49 @@
+"""The digests of the input with which code starts a run, and whether a stored input is the same."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from osprotocol._runtime.calls.arguments import arguments_digest
+from osprotocol._runtime.records import MARK, WHOLE, Recorded
+from osprotocol._values.annex import without_annex
+from osprotocol._values.identity.content import Content, as_json
+from osprotocol._values.json import digest
+from osprotocol.errors import InvalidValueError
+from osprotocol.workflow import Workflow
+
+
+def child_digest(workflow: Workflow[..., Any], data: bytes) -> str:
+    """Return the digest of a child run's input: of its JSON and, after `MARK`, of what the JSON omits."""
+    if not workflow.parameters.has_sets:
+        annex = data[len(without_annex(data)) :]
+        return f"{old_child_digest(data)}{MARK}{digest(annex)[:WHOLE] if annex else ''}"
+    content = Content()  # the JSON of a set has a different order in each process
+    parts = content.read(workflow.parameters.load(data)), sorted(map(repr, content.types))
+    return MARK.join(arguments_digest((part,), {}) for part in parts)
+
+
+def old_child_digest(data: bytes) -> str:
+    """Return the digest that release 62416b8 computed."""
+    return arguments_digest((without_annex(data).decode(),), {})
+
+
+def is_same_input(
+    recorded: Recorded, stored: tuple[str, str] | None, workflow: Workflow[..., Any], data: bytes
+) -> bool:
+    """Return whether the `stored` input of a record's run, with its digest, is `data` under the current types."""
+    with suppress(InvalidValueError):
+        cells = _by_cells(workflow.parameters.load(data))
+        if stored and cells and cells == _by_cells(workflow.parameters.load(*stored)):
+            return True
+        exactly = MARK in (recorded.digest or "")
+        return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
+    return False
+
+
+def _by_cells(arguments: Any) -> tuple[bytes, list[str]] | None:
+    """Return the content and the types of an input whose stored form depends on versions; None for any other."""
+    content = Content(is_portable=True)
+    text = as_json(content.read(arguments))
+    return (text, sorted(map(repr, content.types))) if content.is_restated else None

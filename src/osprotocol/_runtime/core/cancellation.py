@@ -1,0 +1,265 @@
+"""`Cancellation`: delivers cancels, and waits for stopped work: threads, child runs and hosted operations.
+
+The code gets its cancel or its timeout at once, as it does in a replay. Only the start of its next operation waits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any, Protocol
+
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.positions import after, group_of, groups_around, is_beside
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.agenda import Agenda
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.claim import StepRef
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.replay import CANCEL, CLEANUP
+from osprotocol._runtime.signals import Unwind
+from osprotocol._store.transaction import Operation
+
+STOPPED = "another branch has finished first or failed"
+_NEVER_US = 365 * 86_400 * US_PER_S
+
+
+@dataclass(eq=False, slots=True)
+class Straggler:
+    """One operation that was stopped and has not ended.
+
+    Attributes:
+        what: the operation in words; for one that keeps a slot, the name of its step.
+        until: when its successors begin anyway; None for never.
+        keeps_slot: it is a thread of a run with a concurrency limit.
+    """
+
+    position: str
+    what: str
+    until: int | None = None
+    is_thread: bool = False
+    keeps_slot: bool = False
+    on_end: Callable[[], None] = lambda: None
+    waits: list[Wait] = field(default_factory=list)
+
+
+class Draining(Protocol):
+    """An operation that continues by itself, and is awaited even after its branch was stopped."""
+
+    def withdraw(self) -> None:
+        """End the operation, whose outcome is no longer needed."""
+
+
+class Cancellation:
+    """The cancel of a run, and the work that was stopped and has not ended.
+
+    Attributes:
+        is_delivered: the code has received the run's cancel, so whatever it does now is cleanup.
+        draining: by position, the operations that a stop does not interrupt.
+        threads: the calls that execute in threads, if the run may be under a concurrency limit.
+    """
+
+    def __init__(self, journal: Journal, gate: Gate) -> None:
+        self._journal, self._claim, self._gate, self._scheduler = journal, journal.claim, gate, gate.scheduler
+        self.is_delivered, self._awaited_until = False, 0
+        self.stragglers: dict[Straggler, None] = {}
+        self.draining: dict[str, Draining] = {}
+        self.threads: dict[asyncio.Future[Any], StepRef] = {}
+        if journal.claim.state.cancel != "none":
+            self.update()
+
+    def update(self) -> None:
+        """Hold the attempt for as long as its code has yet to receive a cancel."""
+        self._gate.hold("cancel", self._claim.state.cancel == "cancelling" and not self.is_delivered)
+
+    def judged(self, operation: Operation) -> None:
+        """Continue after the verdict of `before_cancel` was committed."""
+        self._journal.residence.set_judging("cancel", False)
+        if operation.error is not None:
+            self._claim.lose(operation.error)
+        elif "mismatch" in self._gate.holds:
+            self._claim.release()
+        else:
+            self._scheduler.pump()
+
+    def deliver(self, *, live: bool) -> bool:
+        """Cancel the workflow's code. Return False instead if hosted code must first react to an outcome."""
+        hosted = [one.hosted for one in self._scheduler.branches.values() if one.hosted]
+        if live and any(one.catches_up() for one in hosted):
+            return False
+        self.is_delivered = True
+        self.update()
+        if live:
+            with suppress(Unwind):
+                self._journal.record(c.Entry(CANCEL))
+                self._journal.residence.activate()
+        if hosted:
+            self._gate.let_cancel_spread()
+        assert self._scheduler.root is not None
+        self._scheduler.cancel_branch(self._scheduler.root)
+        return True
+
+    def set_draining(self, position: str, operation: Draining | None) -> None:
+        """Note that a branch begins or stops waiting for such an operation."""
+        if operation is None:
+            self.draining.pop(position, None)
+        else:
+            self.draining[position] = operation
+
+    def watch_thread(self, ended: asyncio.Future[Any], step: StepRef) -> None:
+        """Note a call that executes in a thread, which a timeout may have to wait for."""
+        self.threads[ended] = step
+        ended.add_done_callback(self.threads.pop)
+
+    def begin_cleanup(self, branch: Branch) -> None:
+        """Note that a stopped branch gets its cancel now, and let it call operations again."""
+        branch.note_cancel()
+        # One patch does for a group. Its other branches record theirs if they use the context again.
+        if branch.hosted is not None or group_of(branch.position) not in self._journal.replay.cleaned_groups:
+            self._journal.take_patch(branch.position, CLEANUP)
+
+    def cancel_foreign_await(self, branch: Branch) -> None:
+        """Cancel a stopped branch that awaits something like a queue, which may never be filled now."""
+        if branch.may_clean_up:
+            self.begin_cleanup(branch)
+        elif self._journal.replay.has_passed(after(branch.position)):
+            return  # the await has ended by itself before
+        assert branch.task is not None
+        branch.task.cancel(STOPPED)
+
+    # ---------------------------------------------------------------- stopped work
+
+    def has_concurrency_limit(self) -> bool:
+        """Return whether the run, or a run above it, holds a slot that other runs may wait for."""
+        state: RunState | None = self._claim.state
+        with suppress(Unwind):  # the store has failed, so the run is no longer ours
+            while state is not None:
+                quota = None if state.line is None else parse_policy(state.policy).quota
+                if quota is not None and quota.runs is not None:
+                    return True
+                load = self._claim.owner.store.here.load
+                state = None if state.parent is None else self._journal.read(load, state.parent)
+        return False
+
+    def cleanup_us(self) -> int:
+        """Return the time that a run has for its cleanup."""
+        return parse_policy(self._claim.state.policy).graceful_timeout_ms * US_PER_MS
+
+    def add_thread(self, position: str, step: str, ended: asyncio.Future[Any]) -> None:
+        """Wait for the thread of a step: until it ends under a concurrency limit, and else for the cleanup time."""
+        if self.has_concurrency_limit():
+            straggler = Straggler(position, step, is_thread=True, keeps_slot=True)
+        else:
+            time_us = self.cleanup_us()
+            straggler = Straggler(position, f"step {step}", self._claim.owner.clock.now() + time_us, is_thread=True)
+            # A virtual clock stands still while the attempt is busy.
+            timer = self._scheduler.loop.call_later(time_us / US_PER_S, self._give_up, straggler)
+            ended.add_done_callback(lambda _: timer.cancel())
+        self.stragglers[straggler] = None
+        straggler.on_end = self._scheduler.expect(is_busy=True, for_outcome=False)  # only this process can tell
+        ended.add_done_callback(lambda _: self.remove(straggler))
+        if straggler.keeps_slot:
+            self._record_wait()
+
+    def add_child(self, position: str, name: str) -> None:
+        """Wait for a child run that was cancelled with its parent, for the cleanup time."""
+        state = self._claim.state
+        if state.children_moving + state.children_waiting == 0 or position in self._journal.replay.answered:
+            return
+        since = self._journal.replay.cancelled_at or self._claim.owner.clock.now()
+        straggler = Straggler(position, f"child run {name}", since + self.cleanup_us())
+        self.stragglers[straggler] = None
+        # It is also called when the child's cleanup is held.
+        answered = self._journal.replay.answered
+        self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
+
+    def add_hosted(self, position: str) -> Straggler:
+        """Wait for an operation that hosted code has withdrawn, until it is removed."""
+        self.stragglers[straggler := Straggler(position, "a hosted operation")] = None
+        return straggler
+
+    def remove(self, straggler: Straggler) -> None:
+        """Let the successors of a straggler begin."""
+        if straggler not in self.stragglers or self._claim.is_over:
+            return
+        del self.stragglers[straggler]
+        straggler.on_end()
+        if straggler.keeps_slot or (straggler.waits and self.is_delivered and not self.stragglers):
+            self._record_wait()
+        for wait in straggler.waits:
+            self._journal.residence.activate()
+            self._scheduler.resolve(wait)
+        self._scheduler.pump()
+
+    def _give_up(self, straggler: Straggler) -> None:
+        if straggler in self.stragglers and straggler.waits and not self._claim.is_over:
+            text = f"{straggler.what} was stopped, but has not ended within the cleanup time"
+            advice = "allow more time with Cancel(graceful_timeout_ms=...)"
+            self._claim.warn_once(f"{text}, so it may outlast its cleanup; {advice}")
+        self.remove(straggler)
+
+    def _record_wait(self) -> None:
+        step = next((one.what for one in self.stragglers if one.keeps_slot), None)
+        until = max((one.until or 0 for one in self.stragglers), default=0)
+        self._journal.out.send(c.AwaitStopped(self._claim.epoch, step, until))
+
+    @contextmanager
+    def cleanup_clock_stopped(self, *, is_alone: bool) -> Iterator[None]:
+        """Keep the wait for a thread or process that other runs have from using up the time for a cleanup."""
+        stops = self.is_delivered and is_alone and not self.stragglers
+        if stops:
+            self._journal.out.send(c.AwaitStopped(self._claim.epoch, None, self._claim.owner.clock.now() + _NEVER_US))
+        try:
+            yield
+        finally:
+            if stops and not self._claim.is_over:
+                self._record_wait()
+
+    def predecessor_of(self, branch: Branch) -> Straggler | None:
+        """Return a straggler that the next operation of a branch has to wait for."""
+        position, stragglers = branch.position, self.stragglers
+        # The cleanup inside a straggler waits only for what is inside it too, or two would wait for each other.
+        stopped = {one.position for one in stragglers} if "." in position else ()
+        scope = next((f"{group}." for group in groups_around(position) if group in stopped), "")
+        found = (one for one in stragglers if one.position.startswith(scope) and not is_beside(position, one.position))
+        return next((one for one in found if one.is_thread or one.position != position), None)
+
+    async def wait_for(self, branch: Branch, straggler: Straggler, agenda: Agenda) -> None:
+        """Suspend a branch until a straggler has ended, or its time is up."""
+        wait, until = Wait(), straggler.until
+        straggler.waits.append(wait)
+        if until is not None:
+            agenda.add_timer(until, self._claim.state.paused_us, self._claim.seen + 1, branch, wait)
+            if self.is_delivered and until > self._awaited_until:
+                self._awaited_until = max(one.until or 0 for one in self.stragglers)
+                self._record_wait()
+        await self._scheduler.wait_on(branch, wait)
+        self._give_up(straggler)
+
+    async def wait_before_end(self, root: Branch, agenda: Agenda) -> None:
+        """Wait for the stragglers whose successor is in another run: the next in line, or the parent's cleanup."""
+        is_awaited = self.is_delivered and (self._claim.state.parent is not None or self.has_concurrency_limit())
+        while straggler := next((one for one in self.stragglers if one.keeps_slot or is_awaited), None):
+            try:
+                await self.wait_for(root, straggler, agenda)
+            except asyncio.CancelledError:
+                if self._claim.is_over or not self.is_delivered:
+                    raise
+
+    async def outlast_threads(self) -> None:
+        """Before a run under a concurrency limit times out, start nothing more, and wait for its threads."""
+        self._journal.out.require_format(STABLE_REPLAY)
+        self._journal.out.send(c.PassTimeout(self._claim.epoch))
+        known = {one.position for one in self.stragglers}
+        for ended, (name, position) in self.threads.items():
+            if position not in known:
+                self.add_thread(position, name, ended)
+        root = None if self._scheduler.root is None else self._scheduler.root.task
+        while self.threads and root is not None and not root.done():
+            await asyncio.wait((*self.threads, root), return_when=asyncio.FIRST_COMPLETED)

@@ -1,0 +1,83 @@
+"""`Diagnostics`: notices code that forgets an `await`, awaits something foreign, or swallows its unwinding."""
+
+from __future__ import annotations
+
+import warnings
+from typing import Any, NoReturn
+
+from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._runtime.core.foreign_awaits import await_location, name_of_awaited
+from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.signals import Unwind
+from osprotocol.errors import ForeignAwaitError, NotAwaitedError, UsageError
+
+_SIGNALS = 64
+"""How often context operations raise `Unwind` in code that swallows it, before that code is abandoned.
+
+Nested cleanup blocks each receive the signal once without swallowing it, so the limit is generous.
+"""
+
+
+class Diagnostics:
+    """What the code of an attempt has done wrong.
+
+    Attributes:
+        error: with which the attempt fails, whatever its code does from now on.
+        unawaited: operations that the code has called and not awaited yet. Each adds and removes itself.
+        ignores_unwind: the code swallows every `Unwind`.
+    """
+
+    warned_locations: frozenset[str] = frozenset()
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._scheduler, self._claim = scheduler, scheduler.claim
+        self.error: UsageError | None = None
+        self.unawaited: dict[int, Call] = {}
+        self.ignores_unwind, self._swallowed = False, 0
+
+    def record(self, error: UsageError) -> UsageError:
+        """Record a misuse of the context, and return it. Nothing new starts, and the attempt fails in any case."""
+        if self.error is None:
+            self.error = error
+        return error
+
+    def verdict(self, error: BaseException | None) -> BaseException | None:
+        """Return the error that ends the attempt. A misuse takes precedence over what the code raised."""
+        if error is None and self.error is None and self.unawaited:
+            self.error = not_awaited(self.unawaited.popitem()[1])
+        return self.error or error
+
+    def on_never_awaited(self, operation: int) -> None:
+        """Record a misuse for an operation that was garbage-collected without having started."""
+        call = self.unawaited.pop(operation, None)
+        branch = self._scheduler.branch_here()
+        is_excused = self._claim.is_over or (branch and (branch.is_stopped or branch.is_cleaning_up))
+        if call is not None and not is_excused:
+            self.record(not_awaited(call))
+
+    def reject_operation(self) -> NoReturn:
+        """Raise why no operation starts any more: the attempt is over, or its code has misused the context."""
+        if self.error is not None and not self._claim.is_over:
+            raise type(self.error)(*self.error.args)
+        self._swallowed += 1
+        self.ignores_unwind = self._swallowed >= _SIGNALS
+        raise Unwind
+
+    def on_foreign_await(self, coroutine: Any, awaited: Any) -> Exception | None:
+        """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
+        if self._claim.is_over:
+            return None
+        location = await_location(coroutine)
+        error = ForeignAwaitError(self._claim.workflow.name, location, name_of_awaited(coroutine, awaited))
+        if self._claim.workflow.strict:
+            return error
+        if location not in self.warned_locations:
+            self.warned_locations |= {location}
+            warnings.warn(str(error), RuntimeWarning, stacklevel=2)
+            self._claim.log("warning", str(error))
+        return None
+
+
+def not_awaited(call: Call) -> NotAwaitedError:
+    """Return the error for a call that was never awaited."""
+    return NotAwaitedError(call[0], location_of(call))

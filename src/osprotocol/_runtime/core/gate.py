@@ -1,0 +1,94 @@
+"""`Gate`: may this branch start something new? The reasons to hold an attempt are one set."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Literal, TypeAlias, get_args
+
+from osprotocol._lifecycle.holds import Hold, hold_on
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.pacing import FEW
+from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.replay import Replay
+
+Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check"]
+"""Beside the holds of the run itself: its worker stops; its cancel is not delivered yet; a cancel spreads among the
+tasks of a `ctx.host`; its code does not fit the journal; it is only replayed, for `osp check`."""
+_PAUSES = frozenset((*get_args(Hold), "shutdown"))
+_NONE: frozenset[Reason] = frozenset()
+QUIET_ROUNDS = 25
+"""An outcome spreads between tasks within a few loop iterations, however busy the machine is."""
+
+
+class Gate:
+    """Keeps branches from starting anything while the attempt is held, or replays.
+
+    Attributes:
+        holds: nothing starts unless it is empty.
+        is_paused: one of them may last, so new outcomes are not delivered either, and the run can be parked.
+        waiting: the branches at the gate.
+    """
+
+    def __init__(self, scheduler: Scheduler, replay: Replay) -> None:
+        self.scheduler, self._claim, self._replay = scheduler, scheduler.claim, replay
+        self._stored, self._spreading = hold_on(self._claim.state), 0
+        self.holds = _NONE if self._stored is None else _NONE | {self._stored}
+        self.is_paused = self._stored is not None
+        self.waiting: list[Wait] | None = None
+
+    def hold(self, reason: Reason, applies: bool = True) -> None:
+        """Add a reason, or remove it if it no longer `applies`."""
+        self.holds = self.holds | {reason} if applies else self.holds - {reason}
+        self.is_paused = not _PAUSES.isdisjoint(self.holds)
+
+    def update(self) -> None:
+        """Apply the hold that the run's state has now."""
+        before, self._stored = self._stored, hold_on(self._claim.state)
+        if before is not None:
+            self.hold(before, applies=False)
+        if self._stored is not None:
+            self.hold(self._stored)
+
+    def let_cancel_spread(self, then: Callable[[], None] = lambda: None) -> None:
+        """Let nothing start, and deliver nothing, while a cancel spreads from task to task."""
+
+        def count_down(rounds: int) -> None:
+            if rounds:
+                self.scheduler.loop.call_soon(count_down, rounds - 1)
+                return
+            then()
+            self._spreading -= 1
+            self.hold("spreading", self._spreading > 0)
+            self.scheduler.pump()
+
+        self._spreading += 1
+        self.hold("spreading")
+        count_down(QUIET_ROUNDS)
+
+    def is_blocked(self, branch: Branch) -> bool:
+        """Return whether the branch may start nothing now, even if everything is committed."""
+        replay = self._replay
+        if self.holds or self._claim.is_over or replay.cursor < len(replay.order) or replay.unclaimed:
+            return True
+        return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
+
+    @property
+    def lets_finish(self) -> bool:
+        """Whether code may see the outcome of its step in spite of the holds: in a paused queue, a run may end."""
+        return self.holds == {"queue"} and not self.waiting
+
+    def enqueue(self) -> Wait:
+        """Return a wait that `admit` resolves."""
+        self.waiting = self.waiting or []
+        self.waiting.append(Wait())
+        return self.waiting[-1]
+
+    def admit(self) -> None:
+        """Resume the waiting branches, in order."""
+        scheduler, waits, self.waiting = self.scheduler, self.waiting or (), None
+        if len(waits) > FEW and self._replay.recorded:
+            scheduler.pace(partial(scheduler.resolve, wait) for wait in waits)
+        else:
+            for wait in waits:
+                scheduler.resolve(wait)

@@ -1,0 +1,195 @@
+"""`Journal`: an attempt's side of its run's journal. It reads events, replays outcomes and appends records."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVar
+
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import loop_s
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.core.attention import open_attention_request
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.pacing import SLICE_S
+from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.write_buffer import WriteBuffer
+from osprotocol._runtime.replay import ANSWERS, NEAR_LIMIT, PATCH, TIMER_SHIFTS, Replay, read_journal
+from osprotocol._runtime.signals import Unwind
+from osprotocol._store.transaction import Change
+from osprotocol._values.json import encode
+from osprotocol.errors import CorruptDatabaseError, StoreError
+
+T = TypeVar("T")
+
+
+class Journal:
+    """Keeps what the code has seen and what the store has in step.
+
+    Attributes:
+        last: the newest event that it has received.
+        unread: while the attempt is loading, the events that came after the claim.
+        has_new_outcome: the attempt has recorded an outcome itself.
+    """
+
+    last: Event | None = None
+    unread: tuple[Event, ...] = ()
+    has_new_outcome = _has_recorded = _is_limit_noted = False
+    _timer_shifts: tuple[int, Event | None] = 0, None
+    _slice_ends_s: float | None = None
+
+    def __init__(self, replay: Replay, gate: Gate, out: WriteBuffer, residence: Residence) -> None:
+        self.replay, self.out, self.residence = replay, out, residence
+        self.claim, self._scheduler, self._gate = out.claim, gate.scheduler, gate
+
+    # ------------------------------------------------------------------ reading
+
+    def load(self, events: list[Event]) -> None:
+        """Add stored events to the replay, before the code starts."""
+        read_journal(events, self.replay)
+        self.last, self._timer_shifts = events[-1], (self.claim.state.paused_us, self.replay.skipped)
+
+    def keep_unread(self, events: Iterable[Event]) -> None:
+        """Keep events that arrive while the attempt is loading."""
+        self.unread += tuple(events)
+
+    def apply(self, changes: Mapping[int, Change]) -> bool:
+        """Take the run's new events, and call those who listen for them. Return whether timers have moved."""
+        replay, (state, events), self.unread = self.replay, changes[self.claim.key], ()
+        replay.count(events)
+        for event in events:
+            self.last = event
+            if event.type in TIMER_SHIFTS:
+                replay.note_shift(event)
+            elif event.type in ANSWERS and (handler := self._scheduler.answers.get(replay.note_answer(event) or "")):
+                with suppress(Unwind):  # the run was stopped meanwhile
+                    handler(changes)
+        before, self._timer_shifts = self._timer_shifts, (state.paused_us, replay.skipped)
+        return before != self._timer_shifts
+
+    def read(self, query: Callable[..., T], *arguments: Any) -> T:
+        """Run one of the rare synchronous reads of the store.
+
+        Raises:
+            Unwind: the read failed.
+        """
+        try:
+            return query(*arguments)
+        except StoreError as error:
+            self.on_read_failed(error)
+            raise Unwind from error
+
+    def on_read_failed(self, error: BaseException) -> None:
+        """Release the run after a failed read, or stop it for a person if the data is damaged."""
+        if isinstance(error, CorruptDatabaseError):
+            problem = f"A record that this run needs is damaged ({error}), so it was stopped"
+            self._attend(f"{problem}. Cancel it, or restore a backup.", {"reason": "damaged"})
+        else:
+            self.claim.lose(error)
+
+    # ---------------------------------------------------------------- replaying
+
+    def has_outcome(self, position: str) -> bool:
+        """Return whether the journal has an outcome for a position, and the replay may still deliver it."""
+        recorded = self.replay.recorded.get(position)
+        return recorded is not None and recorded.completed is not None and not self.replay.is_over
+
+    def is_new(self, branch: Branch | None) -> bool:
+        """Return whether a branch's current code runs for the first time, so that its output is no repetition."""
+        if not self.replay.is_over or (self.replay.was_idle and not self._has_recorded) or "check" in self._gate.holds:
+            return False
+        # A branch whose next operation is recorded has run this code before.
+        return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.replay.recorded
+
+    def replayed(self, branch: Branch, position: str) -> bool:
+        """Deliver a recorded outcome at once if it is next, no other branch can run, and the time slice allows."""
+        replay, scheduler = self.replay, self._scheduler
+        if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._gate.holds:
+            return False
+        if replay.cursor >= len(replay.order) or replay.order[replay.cursor] != position:
+            return False
+        if replay.cursor:
+            now_s = loop_s(scheduler.loop)
+            if self._slice_ends_s is None:
+                self._slice_ends_s = now_s + SLICE_S
+            elif now_s > self._slice_ends_s:
+                self._slice_ends_s = None
+                return False
+        replay.advance()
+        return True
+
+    # ------------------------------------------------------------------ writing
+
+    def record(self, entry: c.Entry, *, critical: bool = True, is_seen: bool = True) -> int:
+        """Append a record, and return the number of its commit, for `WriteBuffer.mark_seen`.
+
+        No effect begins before a `critical` record is durable, if the code has seen it.
+
+        Raises:
+            Unwind: the attempt is over, or the journal has reached its limit and a person is asked.
+        """
+        if self.claim.is_over:
+            raise Unwind
+        if self.claim.state.event >= limits.EVENTS_PER_RUN * 4 // 5:
+            self._check_length()
+        self._has_recorded = True
+        return self.out.append(entry, critical, is_seen)
+
+    async def conclude(self, branch: Branch, entry: c.Entry) -> None:
+        """Record the outcome of an operation, and return when it is the next to be delivered."""
+        scheduler, gate = self._scheduler, self._gate
+        is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not gate.holds or gate.lets_finish)
+        number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
+        if not is_next:
+            scheduler.queue(wait := Wait(), None)
+            assert entry.position is not None
+            with branch.failing(entry.type == "step.failed"):
+                await scheduler.outcome(branch, entry.position, wait)
+            self.out.mark_seen(number)
+
+    def deliver(self, wait: Wait, value: Any, entry: c.Entry | None = None) -> None:
+        """Record an external outcome, and queue it. Effects wait for the record only if its order could vary."""
+        if entry is not None:
+            self.record(entry, critical=len(self._scheduler.branches) > 1)
+        self._scheduler.queue(wait, value)
+        self.has_new_outcome = True
+
+    def take_patch(self, position: str, name: str, value: str | None = None, *, critical: bool = True) -> None:
+        """Record, once, that the run behaves differently here than release 0.2.0 would, and keep its workers away.
+
+        Another value replaces the earlier one. A patch that is not `critical` is lost only with all later records.
+        """
+        if self.replay.patches.get((position, name), "") != value:
+            self.replay.note_patch(position, name, value)
+            self.out.require_format(STABLE_REPLAY)
+            self.record(c.Entry(PATCH, position, name, value=value), critical=critical)
+
+    def after_replay(self, key: object, write: Callable[[], None]) -> None:
+        """Make a write that has no position in the code, so that replayed code cannot know whether it is new."""
+        self.out.defer(key, write)
+        if self.has_new_outcome or not (self.replay.recorded or self.replay.counts["run.claimed"] > 1):
+            self.out.write_deferred()
+        elif self.replay.is_over:
+            self._scheduler.loop.call_soon(self.out.write_deferred)
+
+    def _check_length(self) -> None:
+        claim, most = self.claim, limits.EVENTS_PER_RUN
+        length, advice = claim.state.length - self.replay.uncounted, "ctx.continue_with(...)"
+        if length >= most and claim.state.cancel == "none":  # a cleanup is limited by its time
+            text = f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN"
+            advice = f"Cancel the run, and split its work into child runs, or into chapters with {advice}."
+            self._attend(f"{text} = {most}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
+            raise Unwind
+        if length >= most * 4 // 5 and not (self._is_limit_noted or self.replay.counts[NEAR_LIMIT]):
+            self._is_limit_noted = True
+            self.out.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": most})))
+            advice = f"move part of its work to child runs, or call {advice}"
+            claim.log("warning", f"this run has {length} events and stops at EVENTS_PER_RUN = {most}; {advice}")
+
+    def _attend(self, prompt: str, payload: dict[str, Any]) -> None:
+        self.out.transact(partial(open_attention_request, self.claim, prompt, encode(payload)))
+        self.residence.leave(None)

@@ -1,0 +1,185 @@
+"""`Residence`: whether an attempt stays in memory. It lingers, parks, stays warm, leaves or is fenced."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextvars import Context
+from typing import Any, Literal, Protocol
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._runtime.core.cleanup import waits_with_timer
+from osprotocol._runtime.core.foreign_awaits import await_location
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.map_progress import MapProgress
+from osprotocol._runtime.core.phases import Phase, Trigger
+from osprotocol._runtime.core.write_buffer import WriteBuffer
+from osprotocol._runtime.replay import Replay
+from osprotocol._store.transaction import Operation
+
+
+class Upcoming(Protocol):
+    """What will move a waiting run: its `Agenda`."""
+
+    @property
+    def wake_at(self) -> int | None: ...
+    @property
+    def has_arrived(self) -> bool: ...
+    def close(self) -> None: ...
+
+
+class Residence:
+    """Takes an attempt through its phases, and tells the store and the worker.
+
+    Attributes:
+        verdicts: what the worker is deciding about the run.
+        progress: None until `track_progress`. What it holds back is stored before the run is released.
+    """
+
+    verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
+    progress: MapProgress | None = None
+    _upcoming: Upcoming | None = None
+    _linger: asyncio.TimerHandle | None = None
+
+    def __init__(self, gate: Gate, out: WriteBuffer, replay: Replay) -> None:
+        self._claim, self.scheduler, self._gate, self._out, self._replay = out.claim, gate.scheduler, gate, out, replay
+        out.claim.on_lost(self.fence)
+
+    def watch(self, upcoming: Upcoming | None) -> None:
+        """Let a parked run be woken for these timers and outcomes."""
+        self._upcoming = upcoming
+
+    def track_progress(self) -> MapProgress:
+        """Return the progress of the run."""
+        self.progress = self.progress or MapProgress(self._out, self._replay)
+        return self.progress
+
+    def set_judging(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
+        """Note that the worker begins or ends a verdict."""
+        self.verdicts = self.verdicts | {subject} if is_judging else self.verdicts - {subject}
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the attempt could be unwound now without losing work."""
+        scheduler = self.scheduler
+        return not (scheduler.runnable or scheduler.busy or (scheduler.deliveries and not self._gate.is_paused))
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether a cancel or a timeout is under way."""
+        return bool(self.verdicts) or self._claim.state.cancel != "none"
+
+    def _outlook(self) -> tuple[int | None, bool]:
+        """Return when the next timer ends, and whether the code can continue as soon as nothing holds it."""
+        upcoming, has_more = self._upcoming, bool(self._gate.waiting or self.scheduler.deliveries)
+        return (None, has_more) if upcoming is None else (upcoming.wake_at, has_more or upcoming.has_arrived)
+
+    # ------------------------------------------------------------------ staying
+
+    def rest(self) -> None:
+        """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
+        claim, gate, (wake_at, has_more) = self._claim, self._gate, self._outlook()
+        state, owner = claim.state, claim.owner
+        due = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
+        if not gate.is_paused and (has_more or (due is not None and due <= owner.clock.now())):
+            return  # the outcome or the timeout is handled as soon as the loop gets to it
+        if gate.holds & {"shutdown", "queue"}:
+            self.park_now()
+        elif owner.linger_s > 0:
+            is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
+            if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
+                claim.move("yield")
+                self._out.send(c.Yield(claim.epoch, claim.seen, wake_at, runnable=has_more))
+            if self._linger is None:  # a copy of the context variables would keep the attempt alive
+                self._linger = owner.loop.call_later(owner.linger_s, self.park, context=Context())
+                owner.on_attempt_idle(claim)
+        # Cleanup that sleeps, or whose request is about to be rejected, would be claimed again at once, for ever.
+        elif state.cancel != "cancelling" or (wake_at is None and not self.scheduler.pending_lookups):
+            self.park()
+
+    def activate(self, *, is_stored: bool = False) -> None:
+        """Mark the run as executing again. If that `is_stored`, nothing is sent."""
+        claim = self._claim
+        if self._linger is not None:
+            self._stop_lingering()
+            claim.owner.on_attempt_active(claim)
+        if claim.phase is Phase.AWAITING:
+            claim.move("activate")
+            if not is_stored:
+                self._out.send(c.Activate(claim.epoch, claim.seen))
+
+    def _stop_lingering(self) -> None:
+        if self._linger is not None:
+            self._linger.cancel()
+            self._linger = None
+
+    # ------------------------------------------------------------------ leaving
+
+    def park(self) -> None:
+        """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
+        claim, scheduler = self._claim, self.scheduler
+        self._stop_lingering()
+        if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._replay.is_over:
+            return
+        self._warn_of_timers()
+        is_unsettled = "shutdown" in self._gate.holds or scheduler.pending_lookups or scheduler.foreign
+        if is_unsettled or self.is_ending or not claim.owner.keep_warm(claim):
+            self.park_now()
+            return
+        claim.move("park")
+        scheduler.moved.clear()
+        self._send_last(self._release())
+        self._stop_timers()
+
+    def _warn_of_timers(self) -> None:
+        moved = self.scheduler.moved
+        coroutines: list[Any] = [code for branch, code in moved.items() if branch.group is None or branch.code]
+        for branch in moved:
+            coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
+        for coroutine in filter(waits_with_timer, coroutines):
+            text = f"the asyncio timeout around the wait at {await_location(coroutine)} cannot wake a parked run"
+            self._claim.warn_once(f"{text}; use timeout= of the wait, or ctx.first with ctx.sleep")
+
+    def park_now(self, *, keeps_place: bool = False) -> None:
+        """Release the run and unwind its code. If it can continue, it is claimable as soon as nothing holds it."""
+        self.leave(self._release()._replace(keeps_place=True) if keeps_place else self._release())
+
+    def _release(self) -> c.Yield:
+        claim, scheduler, (wake_at, has_more) = self._claim, self.scheduler, self._outlook()
+        is_caught_up = not (scheduler.runnable or scheduler.deliveries) and self._replay.is_over
+        more = bool(scheduler.busy or scheduler.foreign or has_more or not is_caught_up)
+        wake_at = None if more else wake_at
+        return c.Yield(claim.epoch, claim.seen, wake_at, True, more, is_caught_up, retrying=self._out.retrying)
+
+    def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
+        """Unwind the code. If there is a command, send it to release the run."""
+        self._unwind("leave", command, done)
+
+    def fence(self) -> None:
+        """Unwind the code without further writes, because this worker no longer owns the run."""
+        self._unwind("fence", None, None)
+
+    def _unwind(self, trigger: Trigger, command: c.Command | None, done: Callable[[Operation], None] | None) -> None:
+        claim, scheduler = self._claim, self.scheduler
+        if claim.is_over:
+            return
+        if scheduler.busy:
+            claim.owner.kill_steps(scheduler.branches)  # first: the command lets another worker repeat them
+        if trigger == "leave":
+            self._out.withdraw_starts(scheduler.branches.values())
+        if command is not None:
+            self._send_last(command, done)
+        claim.move(trigger)
+        self._stop_timers()
+        scheduler.unwind()
+
+    def _send_last(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
+        if self.progress is not None:
+            self.progress.flush()
+        self._out.send(command, done)
+
+    def _stop_timers(self) -> None:
+        self._stop_lingering()
+        if self._upcoming is not None:
+            self._upcoming.close()

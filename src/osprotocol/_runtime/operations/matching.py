@@ -1,0 +1,89 @@
+"""Acts on the verdicts of `calls/compare.py`: uses a record, records it anew in a retry, or stops the run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.positions import host_of
+from osprotocol._runtime.calls.compare import Conflict, difference_of, misfit
+from osprotocol._runtime.calls.describe import OperationCall
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.marks import LOST
+from osprotocol._runtime.operations.lookups import fetch_now, fetched
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.signals import BranchStopped, Unwind
+
+T = TypeVar("T")
+D = TypeVar("D")
+
+
+def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Recorded | None:
+    """Return the record at a position if it matches the call; None if the call is new there.
+
+    Raises:
+        Unwind: the record is of another call; the run is stopped before any further effect.
+    """
+    found = attempt.matcher.compare(position, call)
+    if not isinstance(found, Conflict):
+        return found
+    if found.may_replace and found.recorded.code not in attempt.codes_elsewhere():
+        attempt.matcher.replace(position)
+        return None
+    attempt.stop_for_mismatch(difference_of(found, call, attempt.caller, partial(fetch_now, attempt)))
+    raise Unwind
+
+
+def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D) -> T:
+    """Return stored data, decoded as its current type.
+
+    Raises:
+        Unwind: it does not fit any more; the run is stopped before any further effect, and does not end.
+    """
+    try:
+        return codec(data)
+    except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
+        attempt.stop_for_mismatch(misfit(key, what, error))
+        raise Unwind from None
+
+
+async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: OperationCall) -> Recorded | None:
+    """Take the reusable record that matches a call, and record its outcome at the new position if it has one."""
+    if not attempt.replay.reusable:
+        return None
+    await attempt.pass_boundary(branch, durable=False)
+    if call.kind == "request" and host_of(position) in attempt.matcher.diverged:
+        return None  # the step that it approved would be executed a second time
+    found = attempt.matcher.take_moved_answer(position, call) if call.kind == "request" else None
+    if found is not None:
+        attempt.out.require_format(STABLE_REPLAY)
+    if found := found or attempt.matcher.take_reusable(position, call):
+        await record_reused(attempt, branch, position, found)
+    return found
+
+
+async def record_reused(attempt: Attempt, branch: Branch, position: str, reused: Recorded) -> None:
+    """Record the outcome of a reused record at a position, if it has one."""
+    if attempt.caller.draws is not None:
+        attempt.caller.draws.confirm(position, reused)
+        reused.add_marks(attempt.caller.draws.marks_of_reused(reused))
+    if reused.completed is None:
+        return
+    if attempt.replay.cancelled and attempt.replay.is_cleanup(reused.position) and not branch.is_cleaning_up:
+        text = f"{reused.description} already ran when an earlier attempt stopped its branch, and is not repeated"
+        attempt.claim.warn_once(f"{text}; if it undid something, this retry has continued without that")
+    if reused.completed.value is not None and reused.completed.value[:1] == " ":
+        reused.set_value(await fetched(attempt, branch, reused.completed.value))
+    # No start time, so that a reader of the journal knows that nothing was executed here.
+    last = reused.completed
+    entry = c.Entry(last.type, position, reused.name, reused.marked_digest, None, last.value, title=last.title)
+    if LOST in reused.marks and not branch.is_stopped and branch.hold_back():
+        with suppress(BranchStopped):  # it loses again, even against a sleep that begins anew
+            await attempt.scheduler.wait_on(branch, Wait())
+    await attempt.agenda.await_old_turn(branch, last)
+    await attempt.journal.conclude(branch, entry)
