@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any
 
 from osprotocol._lifecycle import commands as c
@@ -21,60 +22,35 @@ from osprotocol._values.serialization.restoration import is_too_new_for_0_2
 from osprotocol.errors import FencedError, StoreError
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Write(Operation):
-    """A queued command of an attempt.
+    """A queued write of an attempt. It is performed only if all earlier ones have succeeded.
 
     Attributes:
+        command: or any other work to do in the transaction; None for journal records alone.
+        entries: the records that directly precede the command. Without one, more can be added until the commit begins.
         number: of the commit that an effect may have to wait for.
     """
 
-    __slots__ = ("buffer", "command", "done", "number")
-
-    def __init__(self, buffer: WriteBuffer, command: Any, done: Callable[[Operation], None] | None = None) -> None:
-        self.buffer, self.command, self.done = buffer, command, done
-        self.number = 0
+    buffer: WriteBuffer
+    command: c.Command | Callable[[Transaction], Any] | None
+    done: Callable[[Operation], None] | None = None
+    entries: list[c.Entry] | None = None
+    retrying: tuple[c.FailedTry, ...] = ()
+    number: int = 0
 
     def run(self, transaction: Transaction) -> Any:
+        claim, entries = self.buffer.claim, self.entries or ()
         if self.buffer.is_broken:
-            raise FencedError(self.buffer.claim.id)
-        return self.apply(transaction)
-
-    def apply(self, transaction: Transaction) -> Any:
-        """Perform the write. All earlier writes of the attempt have succeeded."""
-        return transaction.apply(self.buffer.claim.key, self.command)
+            raise FencedError(claim.id)
+        if self.command is None:
+            return transaction.apply(claim.key, c.Record(claim.epoch, tuple(entries), self.retrying))
+        if callable(self.command):
+            return self.command(transaction)
+        return transaction.apply(claim.key, self.command, entries=entries)
 
     def finished(self) -> None:
         self.buffer.on_finished(self)
-
-
-class RecordsWrite(Write):
-    """Queued journal records. More can be added until the commit begins."""
-
-    __slots__ = ("retrying",)
-    retrying: tuple[c.FailedTry, ...]
-
-    def apply(self, transaction: Transaction) -> Any:
-        claim = self.buffer.claim
-        return transaction.apply(claim.key, c.Record(claim.epoch, tuple(self.command), self.retrying))
-
-
-class FinalWrite(Write):
-    """The last command of an attempt, with the records that directly precede it."""
-
-    __slots__ = ("entries",)
-    entries: Sequence[c.Entry]
-
-    def apply(self, transaction: Transaction) -> Any:
-        return transaction.apply(self.buffer.claim.key, self.command, entries=self.entries)
-
-
-class FunctionWrite(Write):
-    """Any other work that an attempt does in a transaction."""
-
-    __slots__ = ()
-
-    def apply(self, transaction: Transaction) -> Any:
-        return self.command(transaction)
 
 
 class WriteBuffer:
@@ -98,7 +74,7 @@ class WriteBuffer:
         self._starting: dict[Branch, c.Entry] = {}
         self._sent = self.durable = self.seen = 0
         self._waits: deque[tuple[int, Wait]] | None = None
-        self._recorded: RecordsWrite | None = None
+        self._recorded: Write | None = None
         self._format = self.claim.state.format
         self._round = -1
         self._critical = True
@@ -162,12 +138,12 @@ class WriteBuffer:
         if self.retrying and entry.type in COMPLETIONS:
             self.set_retrying(entry.position, None)
         if self._recorded is not None and self._round == self._writer.round and self._critical >= critical:
-            self._recorded.command.append(entry)
+            assert self._recorded.entries is not None
+            self._recorded.entries.append(entry)
             self._recorded.retrying = self.retrying
             self.seen = max(self.seen, self._sent * is_seen)
             return self._sent
-        recorded = RecordsWrite(self, [entry])
-        recorded.retrying = self.retrying
+        recorded = Write(self, None, entries=[entry], retrying=self.retrying)
         self._put(recorded, critical=critical, is_seen=is_seen)
         self._recorded, self._round, self._critical = recorded, self._writer.round, critical
         return self._sent
@@ -191,10 +167,9 @@ class WriteBuffer:
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send the last command. The records of this round are applied with it, as one change."""
-        ending, recorded = FinalWrite(self, command, done), self._recorded
-        ending.entries = ()
+        ending, recorded = Write(self, command, done), self._recorded
         if recorded is not None and self._round == self._writer.round and self._critical:
-            ending.entries, ending.number = recorded.command, recorded.number
+            ending.entries, ending.number = recorded.entries, recorded.number
             self._writer.replace(recorded, ending)
             self._recorded = None
         else:
@@ -202,7 +177,7 @@ class WriteBuffer:
 
     def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
         """Run a function in a transaction, in order with all other writes."""
-        self._put(FunctionWrite(self, run, done))
+        self._put(Write(self, run, done))
 
     def end_group(self) -> None:
         """Let later records follow what others have queued by now, instead of joining earlier records."""
