@@ -12,7 +12,7 @@ import pytest
 
 from osprotocol import Context, connect, task, testing, workflow
 from osprotocol._definition.hooks import start_hooks
-from osprotocol._runtime.processes import session
+from osprotocol._runtime.core.pools import session
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import RunFailedError
 from tests.processes.waiting import until

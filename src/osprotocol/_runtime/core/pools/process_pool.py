@@ -6,7 +6,7 @@ import asyncio
 import concurrent.futures
 import math
 import os
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,11 +15,9 @@ from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.pools.slots import Slots
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from osprotocol._client.current import Target
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.processes.session import Session
+    from osprotocol._runtime.core.pools.session import Session
 
 _KILL_S = 2.0
 """The event loop waits no longer for killed processes. One that is stuck in the kernel executes nothing more."""
@@ -66,7 +64,7 @@ class StepProcesses:
 
     def take(self, branch: Branch) -> Session:
         """Return the most recently used idle process, or a new one."""
-        from osprotocol._runtime.processes.session import Session  # most workers never need it
+        from osprotocol._runtime.core.pools.session import Session  # most workers never need it
 
         session = self.busy[branch] = self._idle.pop() if self._idle else Session(self.target)
         return session

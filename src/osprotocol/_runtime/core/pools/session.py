@@ -10,11 +10,12 @@ import sys
 import warnings
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from osprotocol._client.current import Target
 from osprotocol._foundation.packages import application_packages
 from osprotocol._runtime import own_logging
+from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
@@ -28,44 +29,10 @@ _RECENT_CALLS = 8
 """Threads that a step has left behind can report for it during so many later calls of its process."""
 
 
-class CalledStep(Protocol):
-    """The try of a step that a call executes: what its process must know, and what receives its reports."""
-
-    name: str
-    attempt: int
-    timeout_error: Exception | None
-
-    @property
-    def idempotency_key(self) -> str: ...
-
-    @property
-    def run_id(self) -> str: ...
-
-    @property
-    def _labels(self) -> str: ...
-
-    @property
-    def _starters(self) -> tuple[str, ...]: ...
-
-    def _note_return(self) -> None: ...
-
-    def _note_wait(self, run_id: str, is_waiting: bool) -> None: ...
-
-    def callback_url(self, name: str) -> str: ...
-
-    def log(self, message: str, /, **fields: Any) -> None: ...
-
-    def report_progress(self, current: int, total: int, message: str | None) -> None: ...
-
-    def add_spent(self, more: tuple[int, int]) -> None: ...
-
-    def send_part(self, part: bytes) -> None: ...
-
-
 class _Receiver(NamedTuple):
     """Where the events of a call go."""
 
-    step: CalledStep
+    step: RunningStep
     variables: contextvars.Context
 
 
@@ -92,7 +59,7 @@ class Session:
         self.process.ended.add_done_callback(lambda _: self._on_loop(self._finish, None))
 
     async def call(
-        self, step: CalledStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
+        self, step: RunningStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
     ) -> Event | None:
         """Execute a call. Returns its last event, or None if the process has died. If cancelled, it stops it."""
         number = self.calls = self.calls + 1
@@ -193,7 +160,7 @@ class Session:
         return None
 
 
-def _report(step: CalledStep, kind: str, details: list[Any]) -> None:
+def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
     match kind:
         case "log":
             step.log(unpack_fields(details[0])["message"], **unpack_fields(details[1]))
