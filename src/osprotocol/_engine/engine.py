@@ -142,7 +142,6 @@ class EmbeddedEngine:
         self._closed = False
         self.lifespans = Lifespans()
         self._closing = asyncio.Lock()
-        self._options_by_run: dict[str, RunOptions] = {}
         self._key_by_id: dict[str, int] = {}
         self._backend = backend
         self.store = self._backend.open_store(path, self.clock, durability, vfs)
@@ -158,14 +157,13 @@ class EmbeddedEngine:
             self.run_logs,
             concurrency=concurrency,
             linger_s=linger_ms / 1_000,
-            options_by_run=self._options_by_run,
             queues=queues,
         )
         self.shutdown = Shutdown(self.worker, grace_ms / 1_000)
         self.callbacks = self.worker.callbacks
-        self.timers = DueTimers(self.worker, self.writer, self.clock, lambda: self.router.notify_deleted())
+        self.timers = DueTimers(self.worker, lambda: self.router.notify_deleted())
         self.notices = Alerts()
-        self.reporter = AlertReporter(self.store, self.readers, self.clock, self.notices, queues)
+        self.reporter = AlertReporter(self.worker, self.notices)
         self._spans = RunSpans(self.clock, self.writer.errors)
         self._membership: Membership | None = None
         self._stop_monitoring: Callable[[], None] = lambda: None
@@ -202,9 +200,7 @@ class EmbeddedEngine:
 
                 check_declared_transactions()
             self._stop_monitoring = self._backend.monitor(self.worker, log_level)
-            self._membership = Membership(
-                self.store, self.writer, self.worker, self.clock, self.ids, self._on_membership_check
-            )
+            self._membership = Membership(self.worker, self._on_membership_check)
             self.router.membership = self._membership
             self.store.follow()
             # Also after a rejoin or with new workflows: no notification covers what came due or was parked meanwhile.

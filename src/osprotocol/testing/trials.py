@@ -178,7 +178,7 @@ class Trial:
             engine.writer._on_commit = self._on_group
             engine.store.commit = partial(self._commit, engine.store.commit)  # type: ignore[method-assign]
             engine.notices.is_silent = True
-            engine._options_by_run.update(self._options)
+            engine.callbacks.options_by_run.update(self._options)
             try:
                 await engine.begin(worker=True, log_level=logging.CRITICAL)
             except BaseException:
@@ -235,7 +235,7 @@ class Trial:
         self.engine._on_commit(group)
 
     async def _restart(self) -> None:
-        self._options = dict(self.engine._options_by_run)
+        self._options = dict(self.engine.callbacks.options_by_run)
         await self.close()
         done = {
             Spot(self.notes.runs.get(self.states[key].id, ""), event.position or "")

@@ -6,17 +6,17 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from osprotocol._engine.views.workers import has_worker, unserved_queue
+from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
-from osprotocol._foundation.clock import US_PER_S, Clock, to_iso
+from osprotocol._foundation.clock import US_PER_S, to_iso
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.redacted_errors import cause_of
 from osprotocol._runtime.replay import NEAR_LIMIT
 from osprotocol._runtime.versions import Peer, codes_in
-from osprotocol._store.interface import Reader, Store
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.quorum import Problem, Roster
-from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change
 from osprotocol._text.alerts import Alerts, Cause
 from osprotocol._tracing.error_log import ErrorLog
@@ -47,15 +47,10 @@ class AlertReporter:
             process may be waiting for one of their runs.
     """
 
-    def __init__(
-        self, store: Store, readers: ReaderPool, clock: Clock, notices: Alerts, queues: frozenset[str] | None
-    ) -> None:
-        self._store = store
-        self._readers = readers
-        self._clock = clock
+    def __init__(self, worker: Worker, notices: Alerts) -> None:
+        self._worker = worker
         self._notices = notices
         self._errors = ErrorLog()
-        self._queues = queues
         self.watches_queues = False
         self._checked_at = 0
         self._understaffed: set[str] = set()  # workflows reported for too few people; finding that out reads every user
@@ -66,9 +61,9 @@ class AlertReporter:
         requests: list[tuple[RunState, RequestState]] = []
         for state, events in changes.values():
             try:
-                if state.ready_at is not None and not self.watches_queues and self._queues is not None:
+                if state.ready_at is not None and not self.watches_queues and self._worker.queues is not None:
                     known = known_workflows().get(state.workflow)
-                    self.watches_queues = known is not None and (state.queue or known.queue) not in self._queues
+                    self.watches_queues = known is not None and (state.queue or known.queue) not in self._worker.queues
                 if state.open_requests and any(event.type in _OPENING_EVENTS for event in events):
                     requests += [
                         (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
@@ -98,7 +93,7 @@ class AlertReporter:
         self._notices.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
 
     def _check_people(self, requests: list[tuple[RunState, RequestState]]) -> None:
-        now = self._clock.now()
+        now = self._worker.clock.now()
 
         def check(reader: Reader) -> list[list[Problem]]:
             roster = Roster(reader.query, now)
@@ -116,17 +111,17 @@ class AlertReporter:
                     if problem.kind in ("quorum", "accounts"):
                         self._understaffed.add(state.workflow)
 
-        self._readers.read_later(check, emit)
+        self._worker.readers.read_later(check, emit)
 
     async def check(self, *, is_oldest: bool = True) -> None:
         """Report each workflow that has ready runs and no living worker. That is the job of the oldest worker."""
-        now = self._clock.now()
+        worker, now = self._worker, self._worker.clock.now()
         pause_us = _WATCH_EVERY_US if self.watches_queues else _CHECK_EVERY_US
         if now - self._checked_at < pause_us or not (is_oldest or self.watches_queues):
             return
         self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
-            unknown = await self._readers.read_small(lambda reader: _unknown_workflows(reader, self._store.owner, now))
+            unknown = await worker.readers.read_small(lambda one: _unknown_workflows(one, worker.store.owner, now))
             for name in unknown.keys() - self._unknown_workflows.keys():
                 self._notices.unknown_workflow(*unknown[name])
             self._unknown_workflows = unknown

@@ -7,7 +7,7 @@ import inspect
 import logging
 import threading
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Any
 
@@ -22,13 +22,11 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime import django_connections
-from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.redacted_errors import redacted_copy
-from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
-from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
@@ -45,19 +43,12 @@ class Callbacks:
     """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's in its queue."""
 
     def __init__(
-        self,
-        readers: ReaderPool,
-        writer: Writer,
-        tasks: BackgroundTasks,
-        attempts: Mapping[int, Attempt],
-        options_by_run: dict[str, RunOptions],
-        serves: Callable[[Workflow[..., Any], str | None], bool],
+        self, host: Host, tasks: BackgroundTasks, serves: Callable[[Workflow[..., Any], str | None], bool]
     ) -> None:
-        self._readers = readers
-        self._writer = writer
+        self._host = host
         self._tasks = tasks
-        self._attempts = attempts
-        self._options_by_run = options_by_run
+        self.options_by_run: dict[str, RunOptions] = {}
+        """Options with functions, of runs that this process started."""
         self._serves = serves
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         self._runners: dict[str, asyncio.Task[None]] = {}
@@ -71,7 +62,7 @@ class Callbacks:
         if not self.may_call:
             return
         for change in changes.values():
-            given = self._options_by_run.get(change.state.id)
+            given = self.options_by_run.get(change.state.id)
             defined = self._functions_of(known_workflows().get(change.state.workflow), change.state.queue)
             if given is None and defined is None:
                 continue
@@ -84,7 +75,7 @@ class Callbacks:
                     self._put(change.state.id, partial(self._call_for_event, defined, True, change.state, event))
             if change.state.is_final and given is not None:
                 # Their last call is queued, and the run has no later events.
-                self._options_by_run.pop(change.state.id, None)
+                self.options_by_run.pop(change.state.id, None)
 
     def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
         is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
@@ -93,21 +84,21 @@ class Callbacks:
     @property
     def has_runs_with_functions(self) -> bool:
         """Whether an unfinished run was started here with functions in its options."""
-        return bool(self._options_by_run)
+        return bool(self.options_by_run)
 
     @property
     def may_call(self) -> bool:
         """Whether any run or workflow has callbacks in this process."""
-        return bool(self._options_by_run) or any_has_functions()
+        return bool(self.options_by_run) or any_has_functions()
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:
         """Keep a run's options in this process if they have functions, which cannot be stored."""
         if options is not None and options.has_functions:
-            self._options_by_run[run_id] = options
+            self.options_by_run[run_id] = options
 
     def function_of(self, attempt: Attempt, option: str, name: str) -> Callable[..., Any] | None:
         """Return a function of a run's timeout, retry or cancel: that of its start, else that of its workflow."""
-        given, default = self._options_by_run.get(attempt.claim.id), attempt.claim.workflow.options
+        given, default = self.options_by_run.get(attempt.claim.id), attempt.claim.workflow.options
         return getattr(getattr(given, option, None), name, None) or getattr(getattr(default, option), name, None)
 
     async def should_retry(self, attempt: Attempt, function: Callable[..., Any] | None, error: Exception) -> bool:
@@ -127,7 +118,7 @@ class Callbacks:
     ) -> Any:
         """Call a user's function, plain or async. If it raises, record an event and return `default`."""
         variables = self._tasks.detached_variables()
-        state = self._attempts[key].claim.state if key in self._attempts else run
+        state = self._host.attempts[key].claim.state if key in self._host.attempts else run
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
             variables.run(callback_labels.set, state.labels)
@@ -153,7 +144,7 @@ class Callbacks:
             info = error_info(error)
             detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip
-            self._writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
+            self._host.writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
             return default
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
@@ -188,7 +179,7 @@ class Callbacks:
                 except (Exception, asyncio.CancelledError) as error:
                     if self._runners[run_id].cancelling():
                         raise
-                    self._writer.errors.report("cannot call a callback", error)
+                    self._host.writer.errors.report("cannot call a callback", error)
         finally:
             del self._queues[run_id], self._runners[run_id]
 
@@ -205,7 +196,7 @@ class Callbacks:
         found = large_value_in(text)
         if found is None:
             return text
-        return with_loaded_value(text, await self._readers.read(lambda reader: reader.value(found[0])))
+        return with_loaded_value(text, await self._host.readers.read(lambda reader: reader.value(found[0])))
 
     async def _claim(self, key: int, number: int) -> bool:
         """Return whether this process calls the workflow's functions for an event: the first to claim it does."""
@@ -213,7 +204,7 @@ class Callbacks:
         def claim(transaction: Transaction) -> bool:
             return transaction.execute("claim_hook", key, number) == 1
 
-        return await self._writer.execute(claim)
+        return await self._host.writer.execute(claim)
 
 
 def _calls(

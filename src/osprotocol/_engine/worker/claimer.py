@@ -22,11 +22,10 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected
-from osprotocol._store.interface import CommitBatch, Store
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
-from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, digest, encode
 from osprotocol.errors import FencedError, OSProtocolError
 from osprotocol.workflow import known_workflows
@@ -71,14 +70,14 @@ class Claimer:
         backlog: there may be ready runs that it has not seen.
     """
 
-    def __init__(self, host: Host, store: Store, writer: Writer, warm: WarmRuns, concurrency: int) -> None:
+    def __init__(self, host: Host, warm: WarmRuns, concurrency: int) -> None:
         self._host = host
-        self._store = store
-        self._writer = writer
+        self._store = host.store
+        self._writer = host.writer
         self._warm = warm
         self.free_slots = concurrency
         # One half of the slots executes while the server commits the other.
-        self._most_at_once = ALL_ROWS if store.is_local else max(concurrency // 2, _WORTH_A_COMMIT)
+        self._most_at_once = ALL_ROWS if host.store.is_local else max(concurrency // 2, _WORTH_A_COMMIT)
         self.selected: frozenset[str] | None = None
         self.unusable: set[int] = set()
         self.on_evicted: Callable[[], None] = lambda: None

@@ -16,8 +16,7 @@ from osprotocol._engine.worker.jams import Jams
 from osprotocol._engine.worker.versions import columns_for, own_definitions, publish_secrets, reconsider
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
-from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock
-from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.versions import Definition, Peer, known_in
 from osprotocol._store import restore
@@ -44,20 +43,11 @@ class Membership:
         on_check: called after each periodic check of the other workers, with whether this one is the oldest.
     """
 
-    def __init__(
-        self,
-        store: Store,
-        writer: Writer,
-        worker: Worker,
-        clock: Clock,
-        ids: Ids,
-        on_check: Callable[[bool], Awaitable[None]],
-    ) -> None:
-        self._store = store
-        self._writer = writer
+    def __init__(self, worker: Worker, on_check: Callable[[bool], Awaitable[None]]) -> None:
         self._worker = worker
-        self._clock = clock
-        self._ids = ids
+        self._store = worker.store
+        self._writer = worker.writer
+        self._clock = worker.clock
         self._on_check = on_check
         self.worker_id: str | None = None
         self._registered: int | None = None
@@ -70,7 +60,7 @@ class Membership:
         self._living: list[Peer] = []
         self._revision: int | None = None
         self._is_checking = False
-        self._limits = DeployedLimits(writer)
+        self._limits = DeployedLimits(worker.writer)
         self._schedules = DeclaredSchedules(worker)
         self._jams = Jams(worker)
         self._obeyed: str | None = None
@@ -80,7 +70,7 @@ class Membership:
 
     async def join(self) -> None:
         """Register this process, and release the runs of dead workers."""
-        worker_id = self.worker_id = self._ids.run_id(self._clock.now())
+        worker_id = self.worker_id = self._worker.ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions(self._worker)
         names, accepts = columns_for(self._definitions, self._worker.claimer.selected, pauses=self._obeyed)

@@ -7,10 +7,9 @@ from functools import partial
 
 from osprotocol._engine.runs import retention, schedules
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._foundation.clock import US_PER_S, Clock, Timer
+from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
-from osprotocol._store.writer import Writer
 from osprotocol.errors import CorruptDatabaseError
 
 _DUE_AT_ONCE = 500
@@ -25,13 +24,13 @@ class DueTimers:
     Its items are runs, by key, and schedules, by name. An item that fails is postponed.
     """
 
-    def __init__(self, worker: Worker, writer: Writer, clock: Clock, on_deleted: Callable[[], None]) -> None:
+    def __init__(self, worker: Worker, on_deleted: Callable[[], None]) -> None:
         self._on_deleted = on_deleted
         self._is_deleting = False
         self._delete_from = 0
         self._worker = worker
-        self._writer = writer
-        self._clock = clock
+        self._writer = worker.writer
+        self._clock = worker.clock
         self._timer: Timer | None = None
         self._when: int | None = None
         self._sweeping = False
@@ -128,8 +127,7 @@ class DueTimers:
         ours, upcoming, delete_at = operation.result
         for key in ours:
             self._worker.on_timer_due(key)
-        if upcoming is not None:
-            self.note(upcoming)
+        self.note(upcoming)
         if delete_at is not None and not self._is_deleting:
             self._delete_at(max(delete_at, self._delete_from))
 

@@ -56,7 +56,6 @@ class Worker:
     Args:
         concurrency: how many runs execute at once; runs that wait for people or timers do not count.
         linger_s: seconds that a waiting run stays in memory; 0 is the always-park mode for tests.
-        options_by_run: options with functions, of runs that this process started.
         queues: it executes only the workflows of these queues; None for all.
 
     Attributes:
@@ -78,7 +77,6 @@ class Worker:
         *,
         concurrency: int,
         linger_s: float,
-        options_by_run: dict[str, RunOptions],
         queues: frozenset[str] | None = None,
     ) -> None:
         self.store, self.liveness = store, store.liveness
@@ -104,12 +102,12 @@ class Worker:
         self.left: dict[int, int] = {}
         self.abandoned: list[Any] = []
         self.starts = StartCommands(writer, clock, ids)
-        self.callbacks = Callbacks(readers, writer, self.tasks, self.attempts, options_by_run, self.serves)
+        self.callbacks: Callbacks = Callbacks(self, self.tasks, self.serves)
         # The parts of `Host` that others implement. They are bound here, so they cost no extra call.
         self.start_command, self.start_child = self.starts.build, start_child
         self.call_back, self.should_retry = self.callbacks.call_back, self.callbacks.should_retry
         self.remember_options = self.callbacks.remember_options
-        self.claimer = Claimer(self, store, writer, self.warm, concurrency)
+        self.claimer = Claimer(self, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claimer.on_ready)
         self.processes = StepProcesses()
         self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
