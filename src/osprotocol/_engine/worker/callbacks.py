@@ -101,22 +101,10 @@ class Callbacks:
         given, default = self.options_by_run.get(attempt.claim.id), attempt.claim.workflow.options
         return getattr(getattr(given, option, None), name, None) or getattr(getattr(default, option), name, None)
 
-    async def should_retry(self, attempt: Attempt, function: Callable[..., Any] | None, error: Exception) -> bool:
-        """Return the verdict of ``Retry.should_retry``: True if there is none, False if it raises."""
-        if function is None:
-            return True
-        return bool(await self.call_back(attempt.claim.key, "should_retry", function, error, default=False))
-
     async def call_back(
-        self,
-        key: int,
-        name: str,
-        function: Callable[..., Any],
-        *args: Any,
-        default: Any = None,
-        run: RunState | None = None,
+        self, key: int, name: str, function: Callable[..., Any], *args: Any, run: RunState | None = None
     ) -> Any:
-        """Call a user's function, plain or async. If it raises, record an event and return `default`."""
+        """Call a user's function, plain or async. If it raises, record an event and return None."""
         variables = self._tasks.detached_variables()
         state = self._host.attempts[key].claim.state if key in self._host.attempts else run
         if state is not None:
@@ -145,7 +133,7 @@ class Callbacks:
             detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip
             self._host.writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
-            return default
+            return None
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
         """Queue a call of one of a run's functions, behind those that are already queued."""

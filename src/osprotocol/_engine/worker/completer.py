@@ -153,9 +153,9 @@ class Completer:
         again = policy.retry_attempts >= attempt.claim.state.attempt and not is_terminal(error)
         self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
-        if again and after_ms is None:
-            should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
-            again = await self._callbacks.should_retry(attempt, should_retry, error)
+        should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
+        if again and after_ms is None and should_retry is not None:
+            again = bool(await self._callbacks.call_back(attempt.claim.key, "should_retry", should_retry, error))
         if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
             await self._callbacks.call_back(attempt.claim.key, "on_retry", on_retry, error, attempt.claim.state.attempt)
         info, causes = error_info(error), causes_of(error)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
-import logging
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -30,7 +28,6 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.driver import Stall
-from osprotocol._runtime.core.foreign_awaits import await_location
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningSteps
@@ -100,12 +97,11 @@ class Worker:
         self.queues = queues
         self.stores_schedules = False
         self.left: dict[int, int] = {}
-        self.abandoned: list[Any] = []
         self.starts = StartCommands(writer, clock, ids)
         self.callbacks: Callbacks = Callbacks(self, self.tasks, self.serves)
         # The parts of `Host` that others implement. They are bound here, so they cost no extra call.
         self.start_command, self.start_child = self.starts.build, start_child
-        self.call_back, self.should_retry = self.callbacks.call_back, self.callbacks.should_retry
+        self.call_back = self.callbacks.call_back
         self.remember_options = self.callbacks.remember_options
         self.claimer = Claimer(self, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claimer.on_ready)
@@ -267,19 +263,6 @@ class Worker:
         del self.attempts[claim.key]
         self._free_slot(claim)
         return True
-
-    def abandon(self, claim: Claim, coroutine: Any) -> None:
-        """Leave code that cannot be unloaded in memory, never to be resumed. Its run continues without it."""
-        self.abandoned.append(coroutine)
-        # Leak it, even at interpreter exit: freeing would close it, and so run the code that catches everything.
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))
-        logging.getLogger("osprotocol").warning(
-            "run %s: workflow %s cannot be parked, because it catches BaseException at %s; "
-            "use 'except Exception:' instead of 'except:' or 'except BaseException:'",
-            claim.id,
-            claim.workflow.name,
-            await_location(coroutine),
-        )
 
     def release_claim(self, claimed: RunState) -> None:
         """Release a run to all workers if this claim on it still holds. Retries until the store works."""

@@ -27,7 +27,7 @@ from osprotocol._runtime.core.branches import Branch, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
-from osprotocol._runtime.core.driver import Stall, drive
+from osprotocol._runtime.core.driver import Stall, abandoned, drive
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.phases import Phase
@@ -66,7 +66,6 @@ class Host(Owner, Protocol):
     attempts: dict[int, Attempt]
     accepts: bool
     queues: frozenset[str] | None
-    abandoned: list[Any]
     variables: contextvars.Context
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
@@ -78,11 +77,8 @@ class Host(Owner, Protocol):
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call `before_cancel`, and apply its verdict to the run."""
 
-    async def should_retry(self, attempt: Attempt, function: Callable[..., Any] | None, error: Exception) -> bool:
-        """Return the verdict of the retry's `should_retry` function."""
-
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
-        """Call a user's function. An exception from it does not affect the run."""
+        """Call a user's function. If it raises, the result is None, and the run is not affected."""
 
     def start_command(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> c.Start:
         """Return the command that starts a run."""
@@ -167,7 +163,7 @@ class Attempt:
         except BaseException as raised:  # noqa: BLE001 - whatever the user's code raises ends its attempt
             error = raised
         finally:
-            if coroutine not in self.worker.abandoned:
+            if coroutine not in abandoned:
                 coroutine.close()
             self.scheduler.remove(branch)
         if branch.group is None:

@@ -43,9 +43,6 @@ class Owner(Protocol):
     def keep_warm(self, claim: Claim) -> bool:
         """Return whether an attempt that is about to park stays in memory, in case its run is claimed here again."""
 
-    def abandon(self, claim: Claim, coroutine: Any) -> None:
-        """Keep code that cannot be unwound suspended for ever."""
-
     def warn_once(self, claim: Claim, message: str) -> None:
         """Add a warning to the run's log, unless the log has it."""
 

@@ -6,6 +6,8 @@ a `Wait`. Anything else is a foreign await, unless a step runs in that branch.
 
 from __future__ import annotations
 
+import ctypes
+import logging
 import types
 from collections.abc import Generator
 from typing import Any
@@ -13,10 +15,15 @@ from typing import Any
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.cancellation import Cancellation
+from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.diagnostics import Diagnostics
+from osprotocol._runtime.core.foreign_awaits import await_location
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.signals import Unwind
+
+abandoned: set[Any] = set()
+"""The coroutines that must never be closed."""
 
 
 class Abandoned:
@@ -55,7 +62,7 @@ def drive(
         finally:
             stall.branch = error = None  # its traceback has this frame
         if isinstance(awaited, Abandoned):
-            claim.owner.abandon(claim, code)
+            _abandon(claim, code)
             raise Unwind
         if isinstance(awaited, Wait):
             scheduler.on_branch_suspended(branch, code)
@@ -81,3 +88,17 @@ def drive(
             error = diagnostics.on_foreign_await(code, awaited) or error
         if branch.is_foreign or is_cancelled:
             scheduler.set_awaits_foreign(branch, False)
+
+
+def _abandon(claim: Claim, coroutine: Any) -> None:
+    """Leave code that cannot be unloaded in memory, never to be resumed. Its run continues without it."""
+    abandoned.add(coroutine)
+    # Leak it, even at interpreter exit: freeing would close it, and so run the code that catches everything.
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))
+    logging.getLogger("osprotocol").warning(
+        "run %s: workflow %s cannot be parked, because it catches BaseException at %s; "
+        "use 'except Exception:' instead of 'except:' or 'except BaseException:'",
+        claim.id,
+        claim.workflow.name,
+        await_location(coroutine),
+    )

@@ -449,9 +449,10 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
     attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
     if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
         return False
+    call_back = partial(attempt.worker.call_back, attempt.claim.key)
     if isinstance(error, RetryLater):
         delay = error.after_ms * US_PER_MS
-    elif await attempt.worker.should_retry(attempt, retry.should_retry, error):
+    elif retry.should_retry is None or await call_back("should_retry", retry.should_retry, error):
         backoff_us = first_release.step_backoff_us if attempt.claim.state.is_from_first_release else step_backoff_us
         delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
         delay = max(delay, vars(error).get(NOT_BEFORE, 0))
@@ -468,7 +469,7 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
         attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
         paused_us, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
         if retry.on_retry is not None:
-            await attempt.worker.call_back(attempt.claim.key, "on_retry", retry.on_retry, error, failures)
+            await call_back("on_retry", retry.on_retry, error, failures)
         await _delay(call, until, paused_us, event)
     return True
 
