@@ -143,16 +143,20 @@ class Claimer:
             if ready:
                 self._share.grant(ready, is_drained=self._is_drained)
 
-    def on_started(self, state: RunState) -> None:
-        """Account for a claimed run that starts executing."""
+    def on_started(self, state: RunState, *, has_waited: bool = False) -> None:
+        """Give a slot to a claimed run that starts executing, or that `has_waited` in memory and continues."""
+        self.free_slots -= 1
         self.capacity.workflow_by_run[state.key] = state.workflow
+        if has_waited:
+            return
         if state.deaths:
             self._suspects.on_started(state)
         elif self._share.costs:
             self._share.pay(state.key, state.queue or state.workflow)
 
-    def on_stopped(self, key: int) -> None:
+    def on_stopped(self, key: int, *, has_slot: bool = True) -> None:
         """Account for a run that ended or is only waiting, and claim another for its slot."""
+        self.free_slots += has_slot
         self._suspects.on_stopped(key)
         if key in self.capacity.workflow_by_run:
             del self.capacity.workflow_by_run[key]

@@ -58,7 +58,7 @@ class FairShare:
         self._credit, self._began_s = inf, -inf
 
     def credit(self, *, is_drained: bool = False) -> float:
-        """Grant unlimited credit for runs that were ready before this worker joined: others left them."""
+        """Return the credit. It lapses when its batch is over and no run is left."""
         return 0 if is_drained and self._is_batch_over else self._credit
 
     @property

@@ -134,7 +134,6 @@ class Worker:
                 continue  # it ended, or another worker took it, in the same transaction
             # If this committed claim has the epoch of a doubtful one, the doubtful one did not commit.
             self._releasing.discard((state.key, state.epoch))
-            self.claimer.free_slots -= 1
             self.claimer.on_started(state)
             known = self.attempts.get(state.key)
             if known is not None:
@@ -142,7 +141,6 @@ class Worker:
             try:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
-                self.claimer.free_slots += 1
                 self.claimer.on_stopped(state.key)
                 continue
             try:
@@ -154,7 +152,6 @@ class Worker:
         """Quarantine a claimed run whose attempt could not be created. Otherwise it would be claimed endlessly."""
         self.errors.report(f"cannot begin run {state.id}", error)
         if state.key not in self.attempts:
-            self.claimer.free_slots += 1
             self.claimer.on_stopped(state.key)
             self.quarantine(state, describe(error))
 
@@ -233,10 +230,7 @@ class Worker:
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
     def _free_slot(self, claim: Claim) -> None:
-        if claim not in self._lingering:
-            self.claimer.free_slots += 1
-        self._lingering.pop(claim, None)
-        self.claimer.on_stopped(claim.key)
+        self.claimer.on_stopped(claim.key, has_slot=self._lingering.pop(claim, None) is None)
         if not self.attempts:
             self._ended.set()
 
@@ -244,7 +238,6 @@ class Worker:
         """Free the slot of an attempt that is only waiting."""
         if claim not in self._lingering:
             self._lingering[claim] = self.attempts[claim.key].residence
-            self.claimer.free_slots += 1
             self.claimer.on_stopped(claim.key)
         if len(self._lingering) > limits.LINGERING_RUNS:
             next(iter(self._lingering.values())).park()
@@ -253,8 +246,7 @@ class Worker:
         """Take a slot again for an attempt that continues after waiting."""
         if claim in self._lingering:
             del self._lingering[claim]
-            self.claimer.capacity.workflow_by_run[claim.key] = claim.state.workflow
-            self.claimer.free_slots -= 1
+            self.claimer.on_started(claim.state, has_waited=True)
 
     def keep_warm(self, claim: Claim) -> bool:
         """Try to keep an attempt warm that is about to park its run. Returns whether it stays in memory."""
