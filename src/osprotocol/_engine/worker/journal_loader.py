@@ -1,24 +1,59 @@
-"""Reads the journal of a claimed run in pages, and yields to the event loop between them."""
+"""After its claim, an attempt catches up with a long journal, or with the events since it was parked.
+
+They are read in pages, and the event loop runs between them.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from functools import partial
 from typing import Any
 
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._store.reader import Reader
-from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import checksum, event_of_row
-from osprotocol.errors import CorruptDatabaseError
+from osprotocol.errors import CorruptDatabaseError, StoreError
 
 _PAGE = 200
 _REMOTE_ROWS = 10_000
 """Rows per query where each query is a round trip, which a thread waits for."""
 
 
-async def pages_of(readers: ReaderPool, run: RunState, first: int, *, is_local: bool) -> AsyncIterator[list[Event]]:
+async def catch_up(attempt: Attempt, claimed: RunState, on_damaged: Callable[[RunState, str], None]) -> list[Event]:
+    """Read the events that an attempt does not know yet. Returns those that still have to be passed to it."""
+    is_warm, missed = attempt.scheduler.root is not None, list[Event]()
+    try:
+        if is_warm:
+            missed = await _read_missed(attempt, claimed)
+        else:
+            async for page in _pages_of(attempt.worker, claimed, claimed.chapter):
+                if attempt.claim.is_over:
+                    break
+                attempt.journal.load(page)
+    except Exception as error:  # noqa: BLE001 - a damaged record may raise anything
+        if isinstance(error, StoreError) and not isinstance(error, CorruptDatabaseError):
+            attempt.claim.lose(error)
+        elif not attempt.claim.is_over:
+            on_damaged(claimed, str(error))
+            attempt.residence.fence()
+    missed += [event for event in attempt.journal.unread if event.number > claimed.event]
+    return missed
+
+
+async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
+    """Return the events after the last that a warm attempt knows. If that one differs, the run is replayed."""
+    last = attempt.journal.last
+    assert last is not None, "only such attempts are kept"
+    events = [event async for page in _pages_of(attempt.worker, claimed, last.number) for event in page]
+    if not events or (events[0].at, events[0].type) != (last.at, last.type):  # the database has lost commits
+        attempt.claim.release()
+        attempt.residence.fence()
+    return events[1:]
+
+
+async def _pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[Event]]:
     """Yield the events of a run from number `first` up to the last that its state knows.
 
     Raises:
@@ -26,8 +61,8 @@ async def pages_of(readers: ReaderPool, run: RunState, first: int, *, is_local: 
         StoreError: the read failed.
     """
     while first <= run.event:
-        most = min(run.event - first + 1, _PAGE if is_local else _REMOTE_ROWS)
-        rows = await readers.read_small(partial(_rows, run.key, first, most))
+        most = min(run.event - first + 1, _PAGE if host.store.is_local else _REMOTE_ROWS)
+        rows = await host.readers.read_small(partial(_rows, run.key, first, most))
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
         for start in range(0, len(rows), _PAGE):

@@ -11,10 +11,9 @@ from typing import Any
 from osprotocol._engine.runs.paused_runs import refill_queues
 from osprotocol._engine.runs.start import StartCommands, accept, inheriting, start_child
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
-from osprotocol._engine.worker.catch_up import catch_up
 from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
-from osprotocol._engine.worker.journal_loader import pages_of
+from osprotocol._engine.worker.journal_loader import catch_up
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._engine.worker.warm_runs import WarmRuns
@@ -187,8 +186,7 @@ class Worker:
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         is_warm = attempt.scheduler.root is not None
-        pages_from = partial(pages_of, self.readers, claimed, is_local=self.store.is_local)
-        missed = await catch_up(attempt, claimed, pages_from, self.quarantine)
+        missed = await catch_up(attempt, claimed, self.quarantine)
         attempt.scheduler.set_loading(False)
         if not attempt.claim.is_over:
             if not is_warm:
