@@ -61,13 +61,11 @@ class RunLogs:
         if lines > limits.LOG_LINES_PER_RUN and not always:
             return
         full = None
-        if always:
-            pass
-        elif lines == limits.LOG_LINES_PER_RUN:
+        if lines == limits.LOG_LINES_PER_RUN:
             full = f"LOG_LINES_PER_RUN = {lines}"
         elif size >= limits.LOG_BYTES_PER_RUN:
             full = f"LOG_BYTES_PER_RUN = {limits.LOG_BYTES_PER_RUN}"
-        if full is not None:
+        if full is not None and not always:
             lines, level, fields = limits.LOG_LINES_PER_RUN, "warning", {}
             message = f"the log of run {run_id} is full ({full}); further lines are dropped"
         data = message.encode("utf-8", "replace")[: limits.LOG_LINE_BYTES]
@@ -88,20 +86,7 @@ class RunLogs:
         self._warned[run_id, message] = None
         if len(self._warned) > _RUNS_COUNTED:
             self._warned.pop(next(iter(self._warned)))
-        row = LogRow(run, self._clock.now(), "warning", message, attempt, None, None)
-
-        def write(transaction: Transaction) -> bool:
-            is_new = not transaction.rows("log_with_message", run, message)
-            if is_new:
-                transaction.log(row)
-            return is_new
-
-        def written(operation: Operation) -> None:
-            if operation.error is None and operation.result:
-                self._on_stored()
-
-        with suppress(EngineClosedError):
-            self._writer.put(FunctionOperation(write, written))
+        self._put([LogRow(run, self._clock.now(), "warning", message, attempt, None, None)], only_new=True)
 
     def is_half_full(self, run: int) -> bool:
         """Return whether a run's log, as counted in this process, is over half of its limit."""
@@ -134,13 +119,15 @@ class RunLogs:
             rows, self._waiting = self._waiting[:_LINES_PER_COMMIT], self._waiting[_LINES_PER_COMMIT:]
             self._put(rows)
 
-    def _put(self, rows: list[LogRow]) -> None:
-        def write(transaction: Transaction) -> None:
-            for row in rows:
+    def _put(self, rows: list[LogRow], *, only_new: bool = False) -> None:
+        def write(transaction: Transaction) -> bool:
+            new = [row for row in rows if not (only_new and transaction.rows("log_with_message", row.run, row.message))]
+            for row in new:
                 transaction.log(row)
+            return bool(new)
 
         def written(operation: Operation) -> None:
-            if operation.error is None:
+            if operation.error is None and operation.result:
                 self._on_stored()
 
         with suppress(EngineClosedError):  # an abandoned thread may log after the engine has closed
