@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from functools import partial
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import calls
@@ -81,18 +81,18 @@ class _RequestCall(OperationCall):
     """
 
     __slots__ = ("arguments", "attempt", "config", "is_from_first_release", "position", "rules", "text")
+    _name: ClassVar[str]
 
     def __init__(
         self,
         attempt: Attempt,
         position: str,
-        name: str,
         text: tuple[Any, ...],
         rules: tuple[Any, ...],
         config: ApprovalConfig | None,
     ) -> None:
         self.arguments = Arguments(text, {})
-        super().__init__("request", name, self.arguments.digest)
+        super().__init__("request", self._name, self.arguments.digest)
         self.attempt = attempt
         self.config = config
         self.position = position
@@ -201,18 +201,15 @@ class _ApprovalCall(_RequestCall):
     """One call of `ctx.wait_for_approval`."""
 
     __slots__ = ("editable", "shown")
+    _name = "approval"
     config: ApprovalConfig
 
     def __init__(
-        self,
-        attempt: Attempt,
-        position: str,
-        message: str,
-        config: ApprovalConfig,
-        payload: Any,
-        shown: str | None,
-        editable: Editable | None,
+        self, attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
     ) -> None:
+        self.shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        self.editable = None if edit is None else Editable(edit, self.shown, payload)
+        position = branch.next_position()
         rules = (
             config.timeout_ms,
             config.auto_approve_on_timeout,
@@ -220,12 +217,10 @@ class _ApprovalCall(_RequestCall):
             config.required_approvals,
             config.reject_threshold,
             *((list(config.channels),) if config.channels else ()),  # absent in version 0.1
-            *(() if editable is None else (editable.compared_schema,)),  # absent in version 0.1
+            *(() if self.editable is None else (self.editable.compared_schema,)),  # absent in version 0.1
             *rules_of(config),
         )
-        super().__init__(attempt, position, "approval", (message, payload), rules, config)
-        self.editable = editable
-        self.shown = shown
+        super().__init__(attempt, position, (message, payload), rules, config)
 
     def as_in_0_1(self) -> tuple[Any, ...]:
         return (self.text[0], self.shown and self.shown.rstrip(), *self.rules[:5])
@@ -323,6 +318,7 @@ class _InputCall(_RequestCall):
     """One call of `ctx.wait_for_input`."""
 
     __slots__ = ("codec", "timeout_ms")
+    _name = "input"
 
     def __init__(
         self,
@@ -332,12 +328,11 @@ class _InputCall(_RequestCall):
         codec: Codec[Any],
         timeout_ms: int | None,
         config: ApprovalConfig | None = None,
-        name: str = "input",
     ) -> None:
         people = (list(config.approvers),) if config is not None and config.approvers else ()  # absent in version 0.1
         rules = () if config is None else rules_of(config)
         schema = codec.shared_schema(with_names=False)
-        super().__init__(attempt, position, name, text, (schema, timeout_ms, *people, *rules), config)
+        super().__init__(attempt, position, text, (schema, timeout_ms, *people, *rules), config)
         self.codec = codec
         self.timeout_ms = timeout_ms
 
@@ -380,6 +375,7 @@ class _MessageCursors:
 class _MessageCall(_InputCall):
     """One call of `ctx.wait_for_message`."""
 
+    _name = "message"
     message_cursors: dict[str, int] | None = None
     """Those of the pass when the request was opened."""
 
@@ -449,28 +445,20 @@ async def ask_approval(
     if not attempt.claim.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
-    shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
-    editable = None if edit is None else Editable(edit, shown, payload)
-    call = _ApprovalCall(attempt, branch.next_position(), message, config, payload, shown, editable)
+    call = _ApprovalCall(attempt, branch, message, config, payload, edit)
     outcome = await _ask(branch, call)
-    if call.is_from_first_release and editable is None:
+    if call.is_from_first_release and edit is None:
         from osprotocol._runtime.compat import first_release_approval
 
         return first_release_approval.approval_of(outcome)
     approval = Approval.model_validate_json(outcome)
-    if editable is None or not approval.approved:
+    if edit is None or not approval.approved:
         return approval
     value = load(attempt, call.position, f"value of approval {message!r}", call.value, outcome)
     return approval.model_copy(update={"value": value})
 
 
-async def ask_input(
-    attempt: Attempt,
-    branch: Branch,
-    prompt: str,
-    type: Any,
-    config: ApprovalConfig,
-) -> Any:
+async def ask_input(attempt: Attempt, branch: Branch, prompt: str, type: Any, config: ApprovalConfig) -> Any:
     """Ask for a value at the next position of a branch. The `config` says who may answer, and until when."""
     codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
     codec.prepare()
@@ -488,9 +476,7 @@ async def ask_message(
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
     text = check_name(name, "message name"), attempt.claim.state.root_of_keys if key is None else str(key)
-    return await _ask_value(
-        branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
-    )
+    return await _ask_value(branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms))
 
 
 async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeout: float | timedelta | None) -> Any:
@@ -499,9 +485,7 @@ async def ask_call(attempt: Attempt, branch: Branch, name: str, type: Any, timeo
     codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_call.timeout", least=1)
     text = check_name(name, "call name") + calls.SUFFIX, attempt.claim.state.root_of_keys
-    return await _ask_value(
-        branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
-    )
+    return await _ask_value(branch, _WaitForCall(attempt, branch.next_position(), text, codec, timeout_ms))
 
 
 async def _ask_value(branch: Branch, call: _InputCall) -> Any:
