@@ -10,7 +10,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.repetition import is_repeating
-from osprotocol._tracing.contexts import has_begun, is_same_trace, under
+from osprotocol._tracing.contexts import has_begun, is_same_trace
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.protocol.retry import RetryLater
 
@@ -36,11 +36,6 @@ def parent_here(state: RunState) -> str | None:
         return stored
     current = tracer.current_context()
     return current if is_same_trace(stored, current) else stored
-
-
-def cause_here(state: RunState) -> str | None:
-    """Return the trace context for a run that the code of this one starts."""
-    return under(parent_here(state))
 
 
 async def traced_try(

@@ -19,7 +19,7 @@ from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
-from osprotocol._runtime.core.spans import cause_here
+from osprotocol._runtime.core.spans import parent_here
 from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.child_outcomes import (
     WITHDRAWN,
@@ -37,6 +37,7 @@ from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._tracing.contexts import under
 from osprotocol._values.annex import without_annex
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field
@@ -67,6 +68,12 @@ class RunCall(OperationCall):
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
+
+    def start_command(self) -> c.Start:
+        """Return the command that starts the run, in the trace of the code that calls it."""
+        state = self.attempt.claim.state
+        start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
+        return start if state.trace_context is None else start._replace(trace_context=under(parent_here(state)))
 
 
 class _ChildCall(RunCall):
@@ -309,10 +316,7 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
 def _start(child: _ChildCall, previous: Previous | None) -> None:
     """Start the child run. It continues the run `previous`, if there is one."""
     attempt, parent = child.attempt, child.attempt.claim.state
-    options = child.workflow.run_options
-    start = attempt.worker.start_command(child.workflow, child.data, options)
-    if parent.trace_context is not None:
-        start = start._replace(trace_context=cause_here(parent))
+    start = child.start_command()
     entry = child.entry("child.started", encode({"runId": start.id}))
     child.id, is_cleanup = start.id, attempt.cancellation.is_delivered
 
@@ -337,7 +341,7 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
 
     # Until the commit, it is unknown whether a child run exists that can wake this run.
     attempt.out.transact(begin, attempt.scheduler.expect(on_started, is_busy=True, for_outcome=False))
-    attempt.worker.remember_options(start.id, options)
+    attempt.worker.remember_options(start.id, child.workflow.run_options)
 
 
 def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:

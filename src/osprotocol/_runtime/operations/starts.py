@@ -12,7 +12,6 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.children import RunCall, has_input
 from osprotocol._runtime.operations.doubts import ask_before_start
@@ -102,10 +101,8 @@ async def start_run(
 
 async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
     """Store the run together with the record of its id, and return the record of the call's outcome."""
-    attempt, options = call.attempt, call.workflow.run_options
-    start, wait = attempt.worker.start_command(call.workflow, call.data, options), Wait()
-    if attempt.claim.state.trace_context is not None:
-        start = start._replace(trace_context=cause_here(attempt.claim.state))
+    attempt = call.attempt
+    start, wait = call.start_command(), Wait()
 
     def begin(transaction: Transaction) -> c.Entry:
         starter = transaction.state(attempt.claim.key)
