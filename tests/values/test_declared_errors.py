@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel, field_validator
 
 from osprotocol import step, testing, workflow
-from osprotocol._runtime.operations.declared import error_of
+from osprotocol._runtime.operations.step_failures import declared_error
 from osprotocol.errors import RunFailedError
 
 
@@ -149,4 +149,4 @@ async def test_a_part_that_cannot_be_stored_fails_a_strict_workflow():
 def test_a_record_of_the_second_release_can_be_printed():
     names = ["subprocess.CalledProcessError"] * 2
     record = {"raises": names, "args": [1], "attributes": {"returncode": 1}, "message": "exit status 1"}
-    assert str(error_of((subprocess.CalledProcessError,), record)) == "exit status 1"
+    assert str(declared_error((subprocess.CalledProcessError,), record)) == "exit status 1"

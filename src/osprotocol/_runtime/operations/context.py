@@ -30,10 +30,9 @@ from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
-from osprotocol._runtime.operations.fan_out import FanOut, check_size
+from osprotocol._runtime.operations.fan_out import FanOut, check_finished, check_size
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.matching import check_recorded, take_reusable
-from osprotocol._runtime.operations.partial import check_finished
 from osprotocol._runtime.operations.patches import Patch
 from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
 from osprotocol._runtime.operations.run_input import load_input

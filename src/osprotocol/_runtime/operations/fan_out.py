@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import traceback
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextvars import copy_context
 from functools import partial
 from typing import Any, TypeAlias
@@ -17,13 +17,15 @@ from osprotocol._runtime.core.branches import BESIDE, Branch, BranchGroup, Join,
 from osprotocol._runtime.core.groups import stop
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import FEW
-from osprotocol._runtime.failures import summary_of
+from osprotocol._runtime.failures import is_terminal, summary_of
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
-from osprotocol.errors import LimitExceededError
+from osprotocol.errors import ChildFailedError, LimitExceededError, PartialFailureError, StepFailedError
 
 _WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
-
+_ITEM_CHARACTERS = 60
+_FAILURES_SHOWN = 10
+"""Failures in the exception group. A traceback of thousands is slow to format, and too long to read."""
 
 _Make: TypeAlias = Callable[[int], Coroutine[Any, Any, Any]]
 
@@ -166,3 +168,34 @@ def check_size(size: int) -> None:
     limit = limits.BRANCHES_PER_GATHER
     if size > limit:
         raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)
+
+
+def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> list[Any]:
+    """Return the outcomes of a `ctx.map(..., finish=True)`, if none is a failure.
+
+    Raises:
+        PartialFailureError: with the failures as its cause.
+    """
+    failures = [(index, one) for index, one in enumerate(outcomes) if isinstance(one, Exception)]
+    if not failures:
+        return outcomes
+    summaries = tuple((index, _short_repr(items[index]), _summary(one)) for index, one in failures)
+    error = PartialFailureError(run_id, len(items), summaries)
+    error.results = outcomes
+    error.__osp_terminal__ = all(is_terminal(one) for _, one in failures)  # type: ignore[attr-defined]
+    shown = [one for _, one in failures[:_FAILURES_SHOWN]]
+    raise error from ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
+
+
+def _short_repr(item: Any) -> str:
+    try:
+        text = repr(item)
+    except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
+        text = f"(its text cannot be had: {type(failed).__name__})"
+    return text if len(text) <= _ITEM_CHARACTERS else f"{text[:_ITEM_CHARACTERS]}…"
+
+
+def _summary(error: Exception) -> str:
+    if isinstance(error, StepFailedError | ChildFailedError):
+        return f"{error.error_type}: {error.message}"
+    return summary_of(error)

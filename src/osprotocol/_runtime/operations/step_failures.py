@@ -9,12 +9,13 @@ from typing import Any
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.failures import error_info
-from osprotocol._runtime.operations import declared
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.replay import KEY, RUN
+from osprotocol._values.tagged.data import name_of, subclass_named
+from osprotocol._values.tagged.exceptions import dump_exception, load_exception, with_text
 from osprotocol.errors import (
     BudgetExceededError,
     InvalidValueError,
@@ -46,7 +47,7 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
         info["own"] = own
         return info
     lost: list[str] = []
-    kept = declared.record_of(error, (*call.definition.options.raises, BudgetExceededError), lost)
+    kept = _record_of_declared(error, (*call.definition.options.raises, BudgetExceededError), lost)
     if lost:
         what = f"{type(error).__name__} of step {call.name!r}"
         text = f"{what} loses {', '.join(dict.fromkeys(lost))}, which cannot be stored; see StepCodec.dump_error"
@@ -67,7 +68,7 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     if is_old:
         failure = first_release.declared_error(options.raises, info)
     elif "raises" in info:
-        rebuilt = partial(declared.error_of, (*options.raises, BudgetExceededError))
+        rebuilt = partial(declared_error, (*options.raises, BudgetExceededError))
         failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
     if SHARED in info and isinstance(options.codec, SharingCodec):
         load(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED])
@@ -86,3 +87,45 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
     return failure
+
+
+def _record_of_declared(error: Exception, declared: tuple[type[Exception], ...], lost: list[str]) -> dict[str, Any]:
+    """Return the fields to add to the failure record for an exception; none unless `raises=` declares it.
+
+    The names of its parts that cannot be stored are added to `lost`.
+    """
+    kind = next((kind for kind in declared if isinstance(error, kind)), None)
+    if kind is None:
+        return {}
+    return {"raises": [name_of(type(error)), name_of(kind)], **dump_exception(error, lost)}
+
+
+def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exception | None:
+    """Rebuild the exception of a record. Return None if the step no longer declares it.
+
+    If its own class is unknown or cannot be instantiated, the declared class is used.
+    """
+    own, base = (subclass_named(name, *declared) for name in info["raises"])
+    if "fields" not in info:
+        return _of_second_release(own or base, base, info)
+    error = None if own is None else load_exception(own, info)
+    return load_exception(base, {**info, "text": info["message"]}) if error is None and base is not None else error
+
+
+def _of_second_release(kind: Any, base: Any, info: dict[str, Any]) -> Exception | None:
+    """Rebuild it as release 62416b8 did, since its text may have been passed to a step.
+
+    If it cannot be instantiated or printed that way, use a class that has the recorded message.
+    """
+    if kind is None:
+        return None
+    try:
+        error: Exception = kind.__new__(kind, *info["args"])
+    except TypeError:
+        return None if base in (None, kind) else _of_second_release(with_text(base, info["message"]), None, info)
+    error.__dict__.update(info.get("attributes", {}))
+    try:
+        str(error)
+    except Exception:  # noqa: BLE001 - the user's code may raise anything
+        return _of_second_release(with_text(kind, info["message"]), None, info)
+    return error
