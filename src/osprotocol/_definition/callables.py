@@ -59,8 +59,8 @@ def is_unique(function: Any) -> bool:
     return not (is_nested and holds_values) or is_member(function)
 
 
-def is_member(function: FunctionType) -> bool:
-    """Return whether a function is reachable by its qualified name in its module, possibly under decorators."""
+def is_member(function: FunctionType | type) -> bool:
+    """Return whether a function or class is reachable by its qualified name in its module, even under decorators."""
     return any(layer is function for layer in layers_at(function.__module__, function.__qualname__))
 
 

@@ -32,7 +32,6 @@ class _Replayed(Placed, ReplayCheck):
             at for at, one in enumerate(events) if one.number > state.event and one.type in ("run.retrying", CONTINUED)
         )
         super().__init__(trial.engine.worker, ending.workflow, state, events[: next(later, None)])
-        self._variables = trial.engine.worker.variables
         self.places = {}
         self.ended_with: Leaves | None = None
 
@@ -46,7 +45,7 @@ class _Replayed(Placed, ReplayCheck):
         super().has_ended(error, result)
 
     async def finish(self) -> None:
-        self._variables.copy().run(self.start, execute(self))
+        self.worker.variables.copy().run(self.start, execute(self))
         await self.result()
 
 

@@ -7,13 +7,13 @@ import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field, replace
 from types import MethodType
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import Any, NamedTuple, cast
 
 from osprotocol._compat.attempt import add_old_members
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.replay import Replay
@@ -23,9 +23,6 @@ from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.places import owner_of
 from osprotocol.testing.variables import Variables
 from osprotocol.workflow import StepDefinition, Workflow, running
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Host
 
 
 class Spot(NamedTuple):

@@ -174,17 +174,12 @@ class Callbacks:
     async def _call_for_event(self, options: RunOptions, shared: bool, state: RunState, event: Event) -> None:
         if shared and not await self._claim(state.key, event.number):
             return
-        if options.on_complete is not None and event.value is not None and needs_loading(event.value):
-            event = event._replace(value=await self._read(event.value))
+        text = event.value or ""
+        if options.on_complete is not None and needs_loading(text) and (found := large_value_in(text)):
+            data = await self._host.readers.read(lambda reader: reader.value(found[0]))  # it ended in another process
+            event = event._replace(value=with_loaded_value(text, data))
         for name, function, args in _calls(options, state, event):
             await self.call_back(state.key, name, function, *args, run=state)
-
-    async def _read(self, text: str) -> str:
-        """Return the text of a record with its large value loaded, for a run that ended in another process."""
-        found = large_value_in(text)
-        if found is None:
-            return text
-        return with_loaded_value(text, await self._host.readers.read(lambda reader: reader.value(found[0])))
 
     async def _claim(self, key: int, number: int) -> bool:
         """Return whether this process calls the workflow's functions for an event: the first to claim it does."""

@@ -93,15 +93,13 @@ class Caller:
         self.inherited_closure = step
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class OperationCall:
     """The operation that the code calls at a position. Steps, child runs and requests extend it."""
 
-    __slots__ = ("digest", "kind", "name")
-
-    def __init__(self, kind: str, name: str, digest: str | None = None) -> None:
-        self.kind = kind
-        self.name = name
-        self.digest = digest
+    kind: str
+    name: str
+    digest: str | None = None
 
     @property
     def description(self) -> str:

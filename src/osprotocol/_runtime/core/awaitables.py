@@ -103,11 +103,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     def _not_awaited(self) -> NoReturn:
         raise self._attempt.diagnostics.record(not_awaited(self._call))
 
-    def __bool__(self) -> bool:
-        self._not_awaited()
-
-    def __str__(self) -> str:
-        self._not_awaited()
+    __bool__ = __str__ = _not_awaited
 
     def __eq__(self, other: object) -> bool:
         return self is other or (not isinstance(other, ContextOperation) and self._not_awaited())

@@ -131,8 +131,6 @@ class Hosted:
                     self._withdraw(branch, group)
             self._wait = Wait()
             try:
-                if attempt.claim.is_over:
-                    raise Unwind
                 await attempt.scheduler.wait_on(self._branch, self._wait)
             except Unwind:
                 await self._leave(task)

@@ -10,7 +10,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._lifecycle.positions import HOSTED, host_of
+from osprotocol._lifecycle.positions import HOSTED, after, host_of
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.core.attempt import Attempt
@@ -146,8 +146,7 @@ class Numbering:
 
     @property
     def _was_passed(self) -> bool:
-        branch, dot, number = (host_of(self.position) or self.position).rpartition(".")
-        return self._attempt.replay.has_passed(f"{branch}{dot}{int(number) + 1}")
+        return self._attempt.replay.has_passed(after(host_of(self.position) or self.position))
 
     @property
     def has_old_steps(self) -> bool:

@@ -16,9 +16,3 @@ def note_interruption(is_interrupted: bool = True) -> None:
 def is_worker_stopping(attempt: Attempt) -> bool:
     """Return whether the worker is stopping, so that a step may have failed only for that reason."""
     return _is_interrupted or not attempt.worker.accepts
-
-
-def release_run(attempt: Attempt) -> None:
-    """Release the run to the next worker, which executes its unfinished steps again."""
-    attempt.out.transact(attempt.claim.hand_over)
-    attempt.residence.leave(None)

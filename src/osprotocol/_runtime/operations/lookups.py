@@ -8,7 +8,6 @@ from typing import Any, TypeVar
 
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Reader
 from osprotocol._values.large import Large, large_value_in, needs_loading, with_loaded_value
 
@@ -65,8 +64,6 @@ async def find(
 
         look_up(attempt, query, then, is_long=is_long, for_outcome=for_outcome)
         if not found:
-            if attempt.claim.is_over:
-                raise Unwind
             await attempt.scheduler.wait_on(branch, wait)
         if is_long or seen == attempt.claim.seen:
             return found[0]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any, NamedTuple
 
 from osprotocol._runtime.calls.compare import Difference, Likeness
@@ -106,8 +105,4 @@ def _child_item(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _
     except InvalidValueError:  # its branch fails with this error
         return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))
-    return _Item(digests, partial(_child_likeness, attempt, workflow, data))
-
-
-def _child_likeness(attempt: Attempt, workflow: Workflow[..., Any], data: bytes, recorded: Recorded) -> Likeness:
-    return Likeness.SAME if has_input(attempt, recorded, workflow, data) else Likeness.OTHER
+    return _Item(digests, lambda one: Likeness.SAME if has_input(attempt, one, workflow, data) else Likeness.OTHER)

@@ -83,7 +83,7 @@ class Bookmarks:
 
     def __init__(self, identity: Identity) -> None:
         self._identity = identity
-        self._marks = [(one, bookmark(one)) for one in _iterators(identity)]
+        self._marks = [(one, bookmark(one)) for one in iterators_of(identity)]
 
     def rewind(self, *, is_still_reading: bool) -> str | None:
         """Rewind the iterators for another try. Return why that is not possible, or None."""
@@ -152,22 +152,18 @@ class Originals:
         )
 
 
-def has_iterators(identity: Identity) -> bool:
-    """Return whether a call receives something that can be read only once."""
-    return bool(_iterators(identity))
-
-
 def _in_arguments(identity: Identity) -> list[Any]:
     content = identity.arguments.content
     return [] if content is None else [live for _, live in content.live if is_single_use(live)]
 
 
-def _iterators(identity: Identity) -> list[Any]:
+def iterators_of(identity: Identity) -> list[Any]:
+    """Return what a call receives that can be read only once."""
     return list({id(one): one for one in (*_in_arguments(identity), *identity.surroundings.iterators)}.values())
 
 
 def _sources(identity: Identity) -> list[Any]:
-    return [source for iterator in _iterators(identity) for source in sources_of(iterator)]
+    return [source for iterator in iterators_of(identity) for source in sources_of(iterator)]
 
 
 def _reference(iterator: Any) -> Callable[[], Any]:

@@ -7,7 +7,7 @@ from osprotocol._runtime.calls.describe import Arguments, DescribedStep, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.marks import LOST
-from osprotocol._runtime.operations.single_use import Bookmarks, Originals, has_iterators, register_iterators
+from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.records import Recorded
 from osprotocol.errors import StepTimedOutError
 from osprotocol.workflow import StepDefinition
@@ -55,7 +55,7 @@ class StepCall(DescribedStep):
     def watch_arguments(self) -> Originals | None:
         """Before the first try, note its iterators, and return what it receives without a copy."""
         identity, self.identity, options = self.identify(), None, self.definition.options  # most no longer need it
-        if has_iterators(identity):
+        if iterators_of(identity):
             register_iterators(self.attempt, self.name, self.position, identity)
             self.bookmarks = None if options.retry is None else Bookmarks(identity)
         is_watched = identity.surroundings.watched or identity.surroundings.objects

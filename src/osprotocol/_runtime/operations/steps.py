@@ -31,7 +31,7 @@ from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations.doubts import find_doubt, warn_of_new_id
-from osprotocol._runtime.operations.interruption import is_worker_stopping, release_run
+from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, load, record_reused
@@ -227,7 +227,8 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 if attempt.scheduler.busy:  # the run is parked when its other steps have ended
                     attempt.gate.hold("shutdown")
                     continue
-                release_run(attempt)
+                attempt.out.transact(attempt.claim.hand_over)  # the next worker executes the step again
+                attempt.residence.leave(None)
                 raise Unwind from None
             failures += 1
             trace = traceback_of(error)

@@ -14,7 +14,7 @@ from contextlib import suppress
 from types import FunctionType
 from typing import Any, NamedTuple
 
-from osprotocol._definition.callables import layers_at
+from osprotocol._definition.callables import is_member, layers_at
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, printed, summary_of, text_of, traceback_of
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._values.tagged.data import subclass_named
@@ -59,7 +59,7 @@ class _Pickler(pickle.Pickler):
             bases = tuple(base for base in obj.__bases__ if issubclass(base, BaseException))
             code = vars(obj).get("code")
             facts = obj.__module__, obj.__qualname__, bases, code if isinstance(code, str) else None
-            return NotImplemented if obj.__module__ == "builtins" and _has_name(obj) else (_exception_class, facts)
+            return NotImplemented if obj.__module__ == "builtins" and is_member(obj) else (_exception_class, facts)
         if self._is_plain or isinstance(getattr(type(obj), "__del__", None), FunctionType):
             return _placeholder(obj)  # a copy would release what the original holds, such as a temporary file
         if isinstance(obj, type | FunctionType):
@@ -78,10 +78,6 @@ class _Pickler(pickle.Pickler):
             return *error.__reduce__()[:2], state, None, None, _fill_exception
         args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
         return _new_exception, (cls, tuple(one for one in args if one is not error)), state, None, None, _fill_exception
-
-
-def _has_name(cls: type) -> bool:
-    return any(one is cls for one in layers_at(cls.__module__, cls.__qualname__))
 
 
 def _can_pickle(obj: object) -> bool:

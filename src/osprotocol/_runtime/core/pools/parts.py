@@ -7,6 +7,7 @@ import threading
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -127,15 +128,13 @@ class Deletion(NamedTuple):
     number: int
 
 
+@dataclass(slots=True)
 class _Batch:
     """What one commit writes and deletes."""
 
-    __slots__ = ("began_at", "deletions", "rows")
-
-    def __init__(self, began_at: float) -> None:
-        self.began_at = began_at
-        self.rows: list[Row] = []
-        self.deletions: list[Deletion] = []
+    began_at: float
+    rows: list[Row] = field(default_factory=list)
+    deletions: list[Deletion] = field(default_factory=list)
 
     def write(self, transaction: Transaction) -> None:
         if self.rows:
