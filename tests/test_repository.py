@@ -91,6 +91,14 @@ DOORS = {
     "pydantic_ai": ("agents/",),
 }
 
+# Fields whose owner is not in the file of their class: those of `Branch` and `Wait`, of `Recorded`, and of `Scope`.
+OWNED_ELSEWHERE = {
+    "core/scheduler.py": ("task", "wait", "step", "is_foreign", "position", "is_queued"),
+    "replay.py": ("begun", "completed", "key", "retries"),
+    "calls/identity.py": ("parts_read",),
+    "calls/surroundings.py": ("parts_read",),
+}
+
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
 GENERATED = {".git", ".venv", ".agents", ".django", ".python", ".site", ".bench", ".hypothesis"}
 NOT_OURS = {"__pycache__", "node_modules"}
@@ -192,6 +200,32 @@ def test_nothing_reaches_through_the_engine_of_another_object() -> None:
         if not (inside(path) == "_run.py" and isinstance(node.ctx, ast.Store))  # `Run` sets that of its own copy
     ]
     assert not reaching
+
+
+def test_the_state_of_the_interpreter_is_assigned_only_by_its_owner() -> None:
+    """Attributes are told by their names, so one that the assigning file also declares passes."""
+    parts = tuple(f"_runtime/{one}" for one in ("core/", "calls/", "hosting/", "operations/", "replay", "records"))
+    users = (*parts, "_engine/worker/", "_sqlite/replay_check.py", "testing/", "agents/")
+    declared = {inside(path): set(attributes_in(path)) for path in sources() if inside(path).startswith(users)}
+    state = {name for path, names in declared.items() if path.startswith(parts) for name in names}
+    found = {
+        (path, node.attr)
+        for path, own in declared.items()
+        for node in ast.walk(tree_of(SRC / path))
+        if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and node.attr in state - own
+        if path.startswith(parts) or re.search(r"attempt|claim\b|branch|hosted|step\b", dotted(node.value))
+    }
+    assert found == {(f"_runtime/{path}", name) for path, names in OWNED_ELSEWHERE.items() for name in names}
+
+
+def attributes_in(path: Path) -> Iterator[str]:
+    """The fields of a file's classes, and what their methods set on `self`."""
+    for node in ast.walk(tree_of(path)):
+        if isinstance(node, ast.ClassDef):
+            yield from (dotted(one.target) for one in node.body if isinstance(one, ast.AnnAssign))
+            yield from (dotted(name) for one in node.body if isinstance(one, ast.Assign) for name in one.targets)
+        elif isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and dotted(node.value) == "self":
+            yield node.attr
 
 
 def test_no_file_names_a_folder_of_somebodys_machine() -> None:

@@ -6,6 +6,7 @@ import pickle
 import warnings
 from contextlib import contextmanager
 from datetime import timedelta
+from operator import attrgetter
 
 import pytest
 
@@ -22,7 +23,12 @@ from osprotocol import (
     testing,
     workflow,
 )
+from osprotocol._compat import attempt as old_attempt
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.replay import Replay
+from osprotocol.testing.watching import Placed
 from osprotocol.workflow import served_workflow
+from tests.releases import surface
 
 LABELED = RunOptions(labels={"team": "a"})
 TWO_VOTES = ApprovalConfig(required_approvals=2)
@@ -392,3 +398,13 @@ async def test_current_client_is_the_connected_one():
         from osprotocol.client import current_client
     async with testing.connect() as client:
         assert current_client() is client
+
+
+async def test_every_member_that_a_released_attempt_had_leads_to_a_part():
+    entries = surface.recorded("f22270a5", "python")
+    async with testing.connect() as client:
+        attempt = Placed(client._engine.worker, None, RunState(id="run"), Replay())
+        paths = [word.rpartition("=")[2] for word in f"{old_attempt._METHODS} {old_attempt._COROUTINES}".split()]
+        names = [name.rpartition(".")[2] for name in entries if ":Placed." in name]
+        assert [name for name in names if not hasattr(attempt, name)] == ["places"]  # its subclasses set that
+        assert all(callable(attrgetter(path)(attempt)) for path in paths)

@@ -1,0 +1,77 @@
+"""The parts of the interpreter, without an attempt, a worker or a store."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import Mock, create_autospec
+
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.cancellation import Cancellation
+from osprotocol._runtime.core.claim import Claim, Owner
+from osprotocol._runtime.core.diagnostics import Diagnostics
+from osprotocol._runtime.core.driver import Stall, drive
+from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.residence import Residence
+from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.core.write_buffer import WriteBuffer
+from osprotocol._runtime.replay import read_journal
+from osprotocol.testing import VirtualClock
+
+
+def events_of(*records):
+    """Events for (type, position, name, digest, value), after a claim by the code "old"."""
+    rows = [("run.claimed", None, None, None, '{"code":"old"}'), *records]
+    return [Event(number, 0, row[0], None, *row[1:4], None, row[4]) for number, row in enumerate(rows, 1)]
+
+
+def completed(position, name="pay", digest=None):
+    return "step.completed", position, name, digest, "1"
+
+
+class Rig:
+    def __init__(self, *records, strict=False, **state):
+        self.writes, self.pump = [], Mock()
+        self.owner = owner = create_autospec(Owner, instance=True)
+        owner.loop, owner.clock, owner.linger_s = asyncio.get_running_loop(), VirtualClock(), 3_600
+        owner.writer = SimpleNamespace(round=0, put=lambda write, lazy: self.writes.append(write))
+        owner.store = Mock()
+        owner.keep_warm.return_value = False
+        self.replay = read_journal(events_of(*records))
+        workflow = SimpleNamespace(name="flow", strict=strict)
+        self.claim = Claim(owner, workflow, RunState(id="run", key=1, epoch=1, owner=1, event=2, **state))
+        self.scheduler = Scheduler(self.claim, self.pump)
+        self.gate = Gate(self.scheduler, self.replay)
+        self.out = WriteBuffer(self.scheduler, self.replay)
+        self.residence = Residence(self.gate, self.out, self.replay)
+        self.journal = Journal(self.replay, self.gate, self.out, self.residence)
+        self.cancellation = Cancellation(self.journal, self.gate)
+        self.diagnostics = Diagnostics(self.scheduler)
+
+    @property
+    def sent(self):
+        """The class names of the queued commands, and the types of the queued records."""
+        commands = [write.entries or [write.command] for write in self.writes]
+        return [getattr(one, "type", type(one).__name__) for some in commands for one in some]
+
+    def commit(self, error=None):
+        """Finish the oldest write."""
+        write = self.writes.pop(0)
+        write.error, write.result = error, None
+        write.finished()
+
+    async def start(self, code=None):
+        """Run `code(branch)` until it is suspended. The branch's task returns what it returns or raises."""
+        branch, begun = Branch("", None, None), asyncio.Event()
+
+        async def execute():
+            begun.set()
+            coroutine = code(branch) if code else self.scheduler.wait_on(branch, Wait())
+            try:
+                return await drive(coroutine, branch, Stall(), self.residence, self.cancellation, self.diagnostics)
+            except BaseException as error:  # noqa: BLE001 - signals are results here
+                return error
+
+        self.scheduler.add(branch, execute())
+        await begun.wait()
+        return branch
