@@ -16,18 +16,15 @@ from osprotocol._client.verdict import Verdict
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import retry_fork
 from osprotocol._engine.views.lookup import Find, find_each, find_run
+from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
-from osprotocol._foundation.clock import Clock
-from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
-from osprotocol._store.writer import Writer
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.events import CANCELLING, BulkResult
@@ -64,16 +61,17 @@ def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
 class BulkAction:
     """One command for many runs. Each run is an operation of its own, so its rejection affects no other."""
 
-    def __init__(self, writer: Writer, router: ChangeRouter, clock: Clock, ids: Ids, command: c.Steering) -> None:
-        self._writer, self._router, self._clock, self._ids, self._command = writer, router, clock, ids, command
+    def __init__(self, worker: Worker, router: ChangeRouter, command: c.Steering) -> None:
+        self._worker, self._router, self._command = worker, router, command
+        self._writer, self._clock = worker.writer, worker.clock
         self._batch: list[_Member] = []
         self._size = limits.PAGE_SIZE
         self._transaction: Transaction | None = None
         self._reached = -1
 
-    async def results(self, readers: ReaderPool, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
+    async def results(self, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
         """Act on the runs, and yield each result once it is durable."""
-        left, who = list[_Member](), acting.get()
+        readers, left, who = self._worker.readers, list[_Member](), acting.get()
         for at in range(0, len(names), limits.PAGE_SIZE):
             page = await readers.read(partial(find_each, names=names[at : at + limits.PAGE_SIZE], find=find))
             for name, found in page.items():
@@ -107,7 +105,7 @@ class BulkAction:
         """Act on one run of the batch. Return None if it has to wait for the next batch."""
         name, run, *_ = self._batch[number]
         command, verdict, message = self._command, Verdict(), None
-        new_id = self._ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
+        new_id = self._worker.ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
 
         def watch(state: object) -> None:
             if isinstance(state, RunState) and state.cancel == "asked":

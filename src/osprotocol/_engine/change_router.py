@@ -13,10 +13,8 @@ from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.change_feed import ChangeFeed
-from osprotocol._store.interface import Interest, Reader, Store, WriteWatcher
-from osprotocol._store.reader_pool import ReaderPool
+from osprotocol._store.interface import Interest, Reader, WriteWatcher
 from osprotocol._store.transaction import Change
-from osprotocol._store.writer import Writer
 from osprotocol.engine import Listener
 from osprotocol.workflow import known_workflows
 
@@ -36,19 +34,10 @@ class ChangeRouter(Interest):
     """
 
     def __init__(
-        self,
-        store: Store,
-        readers: ReaderPool,
-        writer: Writer,
-        worker: Worker,
-        timers: DueTimers,
-        *,
-        watch: WriteWatcher | None,
-        on_deleted: Callable[[], None],
+        self, worker: Worker, timers: DueTimers, *, watch: WriteWatcher | None, on_deleted: Callable[[], None]
     ) -> None:
         super().__init__()
-        self._store = store
-        self._readers = readers
+        self._store = worker.store
         self._worker = worker
         self._timers = timers
         self._on_deleted = on_deleted
@@ -59,7 +48,9 @@ class ChangeRouter(Interest):
         self.on_failover: list[Callable[[], None]] = []
         self.listeners = Listeners()
         self.membership: Membership | None = None
-        self.feed = ChangeFeed(store, self.is_interested, lambda: writer.is_settled, self.distribute, watch)
+        self.feed = ChangeFeed(
+            self._store, self.is_interested, lambda: worker.writer.is_settled, self.distribute, watch
+        )
 
     def is_interested(self) -> bool:
         if self.membership is not None:
@@ -165,7 +156,7 @@ class ChangeRouter(Interest):
                 else:
                     self._rewind(key, Change(state, []))
 
-        self._readers.read_later(load, tell)
+        self._worker.readers.read_later(load, tell)
 
     def _pick_up_work(self) -> None:
         """Act on the timers and ready runs that other processes have reported."""
@@ -192,7 +183,7 @@ class ChangeRouter(Interest):
                 self.listeners.end(key)
 
         if watched:
-            self._readers.read_later(find_deleted, end_listeners)
+            self._worker.readers.read_later(find_deleted, end_listeners)
 
     def close(self) -> None:
         """Wake all subscribers and end all listeners, because the engine has closed."""

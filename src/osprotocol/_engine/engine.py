@@ -31,7 +31,7 @@ from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.queues import read_queues
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import count
-from osprotocol._engine.views.steps import read_steps, with_running
+from osprotocol._engine.views.steps import read_steps
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._engine.worker.alerts import AlertReporter
@@ -55,7 +55,7 @@ from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.published import read_state
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import Change, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.provider import API
@@ -102,10 +102,6 @@ _OBSERVE_WORKERS_S = 600.0
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
 _SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume, c.RetryNow)
-
-
-def _load(key: int, reader: Reader) -> RunState | None:
-    return reader.load(key)
 
 
 class EmbeddedEngine:
@@ -168,13 +164,7 @@ class EmbeddedEngine:
         self._membership: Membership | None = None
         self._stop_monitoring: Callable[[], None] = lambda: None
         self.router: ChangeRouter = ChangeRouter(
-            self.store,
-            self.readers,
-            self.writer,
-            self.worker,
-            self.timers,
-            watch=self._backend.watch_file(Path(f"{path}-wal")),
-            on_deleted=self._key_by_id.clear,
+            self.worker, self.timers, watch=backend.watch_file(Path(f"{path}-wal")), on_deleted=self._key_by_id.clear
         )
         self.store.interest = self.router
         self._messenger = Messenger(self.store, self.readers, self.writer, self.router, self.clock, self._check_open)
@@ -336,20 +326,6 @@ class EmbeddedEngine:
             ids += await self.writer.execute(store, force_sync=True)
         return ids
 
-    async def _commit(
-        self, run: Callable[[Transaction], Change], listener: Listener | None, *, force_sync: bool
-    ) -> Update:
-        def on_commit(change: Change) -> None:
-            self.router.watch(change.state.key, listener)
-
-        # Add the listener before anything else can happen to the run, so that it sees even the first change.
-        change = await self.writer.execute(run, force_sync=force_sync, at_once=on_commit)
-        state = self.store.owned.get(change.state.key)
-        if state is None and not change.events:
-            # The run already existed, and may have ended in the same commit.
-            state = await self.readers.read_small(lambda reader: reader.load(change.state.key))
-        return StoredUpdate(self.store.here, state or change.state, reply=change.state.id)
-
     async def take_over(
         self,
         run_id: str,
@@ -363,17 +339,14 @@ class EmbeddedEngine:
         key, who = (await self.find(run_id)).key, acting.get()
         by = by or (self.person if who is None else who.person)
         check_person(by)
-        new = retry_fork.NewRun(
-            id=self.ids.run_id(self.clock.now()),
-            kind=kind,
-            after_step=after_step,
-            again=again,
-            by=by,
-            who=who,
+        new = retry_fork.NewRun(self.ids.run_id(self.clock.now()), kind, after_step, again, by, who)
+        # Add the listener before anything else can happen to the run, so that it sees even the first change.
+        state = await self.writer.execute(
+            lambda transaction: retry_fork.retry_or_fork(transaction, key, new).state,
+            force_sync=True,
+            at_once=lambda stored: self.router.watch(stored.key, listener),
         )
-        return await self._commit(
-            lambda transaction: retry_fork.retry_or_fork(transaction, key, new), listener, force_sync=True
-        )
+        return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)
@@ -408,7 +381,7 @@ class EmbeddedEngine:
 
     def steer(self, run_ids: Sequence[str], command: c.Steering, find: Find = find_run) -> AsyncIterator[BulkResult]:
         self._check_open()
-        return BulkAction(self.writer, self.router, self.clock, self.ids, command).results(self.readers, run_ids, find)
+        return BulkAction(self.worker, self.router, command).results(run_ids, find)
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
         key = None if run_id is None else await self._key_of(run_id)
@@ -509,7 +482,9 @@ class EmbeddedEngine:
     async def steps(self, run_id: str) -> list[StepRecord]:
         run = await self.find(run_id)
         found = await self.readers.read(lambda reader: read_steps(reader, run))
-        return with_running(found, self.worker.running.of(run.key))
+        for step in self.worker.running.of(run.key):  # the journal may not have them yet
+            found.add_running(step.facts)
+        return list(found.records.values())
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         key = None if run_id is None else (await self.find(run_id)).key
@@ -525,7 +500,7 @@ class EmbeddedEngine:
                 if len(found) == _EVENTS_AT_ONCE:
                     await asyncio.sleep(0)  # or reading a long history would block the event loop
                 if key is not None and not found:
-                    state = await self.readers.read_small(partial(_load, key))
+                    state = await self.readers.read_small(lambda reader: reader.load(key))
                     if state is None:
                         raise RunNotFoundError(run_id or "")
                     if state.is_final and cursor.after >= state.event:

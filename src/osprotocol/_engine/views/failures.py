@@ -224,10 +224,8 @@ def failures(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now
         f"SELECT r.id, r.workflow, r.error, r.ended_at FROM runs r WHERE {condition} "  # noqa: S608
         f"ORDER BY r.ended_at DESC, r.key DESC LIMIT {limits.FAILURES + 1}"
     )
-    rows, start = (
-        list(map(_FailedRun._make, reader.rows_for_display(sql, (period.start, period.end, *values)))),
-        period.start,
-    )
+    start = period.start
+    rows = list(map(_FailedRun._make, reader.rows_for_display(sql, (start, period.end, *values))))
     if len(rows) > limits.FAILURES:  # omit the oldest run, and with it all runs of its millisecond
         start = (rows[-1].ended_at // US_PER_MS + 1) * US_PER_MS
         rows = [row for row in rows if row.ended_at >= start]

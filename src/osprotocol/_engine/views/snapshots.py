@@ -37,12 +37,13 @@ class StoredUpdate(Update):
 
     Attributes:
         is_damaged: the record of its result is damaged; the rest of the run can still be read.
+        records: the `events` as they are stored.
     """
 
-    __slots__ = ("_events", "_kept", "_reader", "_state", "is_damaged")
+    __slots__ = ("_kept", "_reader", "_state", "is_damaged", "records")
 
     def __init__(self, reader: Reader, state: RunState, events: Sequence[Event] = (), reply: Any = None) -> None:
-        self._reader, self._state, self._events = reader, state, events
+        self._reader, self._state, self.records = reader, state, events
         self.run_id, self.status, self.event, self.reply = state.id, state.status, state.event, reply
         self.result = None
         self.is_damaged = self.may_rewind = False
@@ -70,8 +71,9 @@ class StoredUpdate(Update):
         return snapshot_in(self._reader, self._state.but(error=self._reader.error_of(self._state)))
 
     def requests(self) -> list[Request]:
+        to_people = [one for one in self._state.requests if one.is_open and one.topic is None]  # programs send messages
+        found = [wire_request(one, self.run_id, self._state.workflow) for one in to_people]
         # An open request has an answer only after a worker rejected it, so this rarely reads anything.
-        found = _open_requests(self._state)
         return [with_whole_value(self._reader, one) if whole_bytes(one) else one for one in found]
 
     def attention_below(self) -> list[tuple[str, str, str]]:
@@ -80,13 +82,8 @@ class StoredUpdate(Update):
             self._reader.rows_for_display("attention_below", (self._state.key,)) if self._state.children_waiting else []
         )
 
-    @property
-    def records(self) -> Sequence[Event]:
-        """The `events` as they are stored."""
-        return self._events
-
     def events(self) -> list[wire.Event]:
-        return [shown_event(self.run_id, 0, event) for event in self._events]
+        return [shown_event(self.run_id, 0, event) for event in self.records]
 
 
 def whole_update(reader: Reader, state: RunState) -> StoredUpdate:
@@ -147,14 +144,8 @@ def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     [(before,)] = reader.rows_for_display("count_before", _place_of(state))
     ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
     prompt = f"{ahead} ahead in line" if before else "next in line"
-    return (
-        Waiting(
-            kind="place",
-            since=to_datetime(state.created_at),
-            run_id=next((run_id for _, run_id in holders), None),
-            prompt=prompt,
-        ),
-    )
+    holder = next((run_id for _, run_id in holders), None)
+    return (Waiting(kind="place", since=to_datetime(state.created_at), run_id=holder, prompt=prompt),)
 
 
 def _worker_name(reader: Reader, key: int | None) -> str | None:
@@ -195,12 +186,6 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
         f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
         f"write @workflow(name={name!r}) or @task(name={name!r})"
     )
-
-
-def _open_requests(state: RunState) -> list[Request]:
-    """Return the open requests to people. Waits for messages, which programs send, are omitted."""
-    found = [request for request in state.requests if request.is_open and request.topic is None]
-    return [wire_request(request, state.id, state.workflow) for request in found]
 
 
 def wire_request(state: RequestState, run_id: str, workflow: str) -> Request:

@@ -10,7 +10,6 @@ from typing import Any
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
@@ -151,10 +150,3 @@ def read_steps(reader: Reader, run: RunState) -> StepRecords:
         with suppress(CorruptDatabaseError):  # the other records are still shown
             found.read(event_in_journal_row(row))
     return found
-
-
-def with_running(found: StepRecords, running: list[RunningStep]) -> list[StepRecord]:
-    """Return the records, plus the steps that execute in this process, which the journal may not have yet."""
-    for step in running:
-        found.add_running(step.facts)
-    return list(found.records.values())
