@@ -212,10 +212,8 @@ def touch(transaction: Transaction) -> None:
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
     """For an answer that no request waits for, raise the error that says how the last request was decided."""
     kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
-    requests, state = (
-        [request for request in transaction.requests(key) if request.kind in kinds],
-        transaction.state(key),
-    )
+    requests = [request for request in transaction.requests(key) if request.kind in kinds]
+    state = transaction.state(key)
     if requests:
         answered = [response["by"] for response in decode(requests[-1].responses)]
         check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)

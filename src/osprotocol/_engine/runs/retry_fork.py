@@ -114,9 +114,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
     started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.audit(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
-    chapters.continue_in_chapter(transaction, start.key, key, events)
-    _copy_records(transaction, start.key, kept, state.id)
-    messages.inherit_consumed(transaction, key, start.key, set(kept.recorded), {one.position for one in kept.reusable})
+    _inherit(transaction, start.key, state, events, kept)
     reapproval.copy_gates(transaction, state, start.key, last, judge)
     review.warn(start.key)
     return Change(transaction.state(start.key), started.events)
@@ -203,11 +201,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
         expires_at=start.expires_at if earlier.started_at is None else None,
     )
     transaction.apply(None, start)
-    chapters.continue_in_chapter(transaction, start.key, earlier.key, events)
-    _copy_records(transaction, start.key, kept, earlier.id)
-    messages.inherit_consumed(
-        transaction, earlier.key, start.key, set(kept.recorded), {one.position for one in kept.reusable}
-    )
+    _inherit(transaction, start.key, earlier, events, kept)
     reapproval.copy_gates(transaction, earlier, start.key, earlier.event, judge)
     review.warn(start.key)
     return transaction.state(start.key)
@@ -294,11 +288,12 @@ def _kept_for_fork(events: list[Event]) -> Replay:
     return replay
 
 
-def _copy_records(transaction: Transaction, key: int, kept: Replay, source: str) -> None:
-    """Write the kept and the reusable records of the run `source` into the journal of a new run."""
+def _inherit(transaction: Transaction, key: int, source: RunState, events: list[Event], kept: Replay) -> None:
+    """Give a new run the chapter of `source`, its kept and reusable records, and the messages that these consumed."""
+    chapters.continue_in_chapter(transaction, key, source.key, events)
     for one in (*kept.recorded.values(), *kept.reusable):
         if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
-            one.completed = one.completed._replace(value=encode({RUN: source, **failure}))
+            one.completed = one.completed._replace(value=encode({RUN: source.id, **failure}))
     if answers := tuple(c.Entry(ANSWERED, None, one.name, value=one.value) for one in kept.call_answers.values()):
         transaction.apply(key, c.TakeOver(answers))
     reusable = {id(one) for one in kept.reusable}
@@ -311,6 +306,7 @@ def _copy_records(transaction: Transaction, key: int, kept: Replay, source: str)
     patches = tuple(c.Entry(PATCH, *patch, value=kept.patches[patch]) for patch in sorted(kept.patches, key=str))
     if kept.recorded or patches:
         transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
+    messages.inherit_consumed(transaction, source.key, key, set(kept.recorded), {one.position for one in kept.reusable})
 
 
 def _layers(records: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
@@ -331,20 +327,14 @@ def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
 
 
 def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
-    if one.begun is not None and one.kind == "step" and one.run_id is not None:
-        yield (
-            one.begun.number,
-            c.Entry("step.started", one.position, one.name, one.marked_digest, value=one.begun.value),
-        )
-    elif one.begun is not None and one.kind == "step" and one.completed is None:
-        value = None if one.key is None else encode({KEY: one.key})
-        yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=value)
-    elif one.begun is not None and one.kind != "step":
-        begun = one.begun
-        yield (
-            begun.number,
-            c.Entry(begun.type, one.position, begun.name, one.marked_digest, begun.started_at, begun.value),
-        )
+    if (begun := one.begun) is not None:
+        started = c.Entry("step.started", one.position, one.name, one.marked_digest, value=begun.value)
+        if one.kind != "step":
+            yield begun.number, started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
+        elif one.run_id is not None:
+            yield begun.number, started
+        elif one.completed is None:
+            yield begun.number, started._replace(value=None if one.key is None else encode({KEY: one.key}))
     if one.completed is not None:
         last = one.completed
         # With a start time: a record without one means that an outcome was reused.
