@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._client.responder import Prompt, Responder, current_prompt
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 Ask = Callable[[Request], Awaitable[object]]
 
 
+@dataclass(eq=False, repr=False)
 class Attending:
     """Calls `ask` once for each revision of each open request, one at a time. See `Execution.attend`.
 
@@ -29,21 +31,12 @@ class Attending:
         on_answer: called with the update that follows an answer to a request of the run itself, not of a child.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        ask: Ask,
-        updates: asyncio.Queue[Update],
-        *,
-        latest: Callable[[], Update],
-        on_answer: Callable[[Update], None],
-    ) -> None:
-        self._engine = engine
-        self._ask = ask
-        self._updates = updates
-        self._latest = latest
-        self._on_answer = on_answer
-        self._asked: set[tuple[str, int]] = set()
+    engine: Engine
+    ask: Ask
+    updates: asyncio.Queue[Update]
+    latest: Callable[[], Update]
+    on_answer: Callable[[Update], None]
+    _asked: set[tuple[str, int]] = field(default_factory=set, init=False)
 
     async def until(self, wait_for_end: Callable[[], Coroutine[Any, Any, RunStatus]]) -> RunStatus:
         """Ask until `wait_for_end` returns the final status of the run, and return that status."""
@@ -61,22 +54,22 @@ class Attending:
             await cancel_all(ended)
 
     async def _open_requests(self) -> list[Request]:
-        update = self._latest()
-        own = Responder(self._engine, update.run_id, self._on_answer)
+        update = self.latest()
+        own = Responder(self.engine, update.run_id, self.on_answer)
         return [
-            (own if one.run_id == update.run_id else Responder(self._engine, one.run_id)).bind(one)
-            for one in await open_requests(self._engine, update)
+            (own if one.run_id == update.run_id else Responder(self.engine, one.run_id)).bind(one)
+            for one in await open_requests(self.engine, update)
         ]
 
     async def _wait_for_update(self, *tasks: asyncio.Task[Any]) -> None:
         """Wait until the run changes or one of the tasks ends."""
-        update = start_task(self._updates.get())
+        update = start_task(self.updates.get())
         try:
             await asyncio.wait((update, *tasks), return_when=asyncio.FIRST_COMPLETED)
         finally:
             await cancel_all(update)
-        while not self._updates.empty():
-            self._updates.get_nowait()
+        while not self.updates.empty():
+            self.updates.get_nowait()
 
     async def _ask_while_open(self, request: Request, ended: asyncio.Task[RunStatus]) -> None:
         """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
@@ -95,7 +88,7 @@ class Attending:
     async def _call(self, request: Request, prompt: Prompt) -> None:
         current_prompt.set(prompt)
         try:
-            await self._ask(request)
+            await self.ask(request)
         except (RequestClosedError, StaleRequestError) as error:
             if error.request_id != request.id:
                 raise

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -18,6 +19,7 @@ from osprotocol.engine import acting
 T = TypeVar("T")
 
 
+@dataclass(eq=False, repr=False)
 class Database:
     """An open database. It shares the connections and the group commit of its engine, which also closes them.
 
@@ -28,20 +30,13 @@ class Database:
         wake_subscribers: sets the events of this process's subscribers now.
     """
 
-    def __init__(
-        self,
-        store: Store,
-        readers: ReaderPool,
-        writer: Writer,
-        clock: Clock,
-        ids: Ids,
-        *,
-        subscribe: Callable[[asyncio.Event], Callable[[], None]],
-        wake_subscribers: Callable[[], None],
-    ) -> None:
-        self._store, self._readers, self._writer = store, readers, writer
-        self.clock, self.ids = clock, ids
-        self.subscribe, self.wake_subscribers = subscribe, wake_subscribers
+    _store: Store
+    _readers: ReaderPool
+    _writer: Writer
+    clock: Clock
+    ids: Ids
+    subscribe: Callable[[asyncio.Event], Callable[[], None]]
+    wake_subscribers: Callable[[], None]
 
     @property
     def path(self) -> Path | None:
