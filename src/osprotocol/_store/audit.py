@@ -64,19 +64,12 @@ def record_of(
         action = "request.open"
     if action is None or getattr(command, "following", False):
         return None
-    by = who.person if who is not None else getattr(command, "by", None)
+    by, via = (getattr(command, "by", None), LOCAL) if who is None else (who.person, who.via)
     if by is None:
         return None  # started by code, without a signed-in person
     request = reply if isinstance(reply, RequestState) else None
-    return AuditRecord(
-        now,
-        by,
-        who.via if who is not None else LOCAL,
-        action,
-        run,
-        request.id if request is not None else None,
-        encode(_detail(command, request) | _edit(command, request, before)),
-    )
+    detail = _detail(command, request) | _edit(command, request, before)
+    return AuditRecord(now, by, via, action, run, None if request is None else request.id, encode(detail))
 
 
 def _detail(command: c.Command, request: RequestState | None) -> dict[str, object]:

@@ -455,15 +455,8 @@ class Transaction(ABC):
 
         `made` is the run that a repeated reply key is answered with, if that is not `run`.
         """
-        record = AuditRecord(
-            self.now,
-            who.person if who is not None else by,
-            who.via if who is not None else LOCAL,
-            action,
-            run,
-            detail=encode(detail or {}),
-        )
-        self._stage_audit(record, who, made)
+        by, via = (by, LOCAL) if who is None else (who.person, who.via)
+        self._stage_audit(AuditRecord(self.now, by, via, action, run, detail=encode(detail or {})), who, made)
 
     def _stage_audit(self, record: AuditRecord, who: Acting | None, made: str | None = None) -> None:
         self._staged_audit.append(record)
