@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from osprotocol._foundation.clock import to_iso
+from osprotocol._foundation.clock import US_PER_MS, to_iso
 from osprotocol._lifecycle.commands import (
     AwaitStopped,
     Cancel,
@@ -25,7 +25,6 @@ from osprotocol._values.json import decode
 from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 
-_US_PER_MS = 1_000
 _AUTOMATIC = re.compile(r"expiry|timeout|(run|schedule):.*")
 """Those who cancel and are not people."""
 
@@ -54,7 +53,7 @@ def fail(transition: Transition, command: Fail) -> None:
         state.attempt, policy.delay_ms, policy.backoff, policy.max_delay_ms, policy.jitter, command.fraction
     )
     if command.after_ms is not None:
-        delay = command.after_ms * _US_PER_MS
+        delay = command.after_ms * US_PER_MS
     for position in (*command.forgotten, *command.offered):
         transition.close_open_requests(position)
     data = {"attempt": state.attempt, "error": decode(command.error)}
@@ -104,7 +103,7 @@ def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
     state = transition.state
     if state.owner is None or state.open_requests or state.abandoned_step is not None:
         return None
-    return transition.now + wait_us + transition.policy.graceful_timeout_ms * _US_PER_MS
+    return transition.now + wait_us + transition.policy.graceful_timeout_ms * US_PER_MS
 
 
 def await_stopped(transition: Transition, command: AwaitStopped) -> None:

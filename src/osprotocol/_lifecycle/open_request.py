@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from osprotocol._foundation import limits
-from osprotocol._foundation.clock import to_iso
+from osprotocol._foundation.clock import US_PER_MS, to_iso
 from osprotocol._lifecycle.commands import OpenRequest
 from osprotocol._lifecycle.eligibility import check_quorum, identity
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
@@ -15,8 +15,6 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import encode
 from osprotocol.errors import LimitExceededError
-
-_US_PER_MS = 1_000
 
 
 def check_open_request_limit(run_id: str, count: int) -> None:
@@ -46,7 +44,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     if command.kind != "attention":
         check_open_request_limit(state.id, state.open_requests)
     number = state.event + len(transition.events) + 1
-    expires_at = None if command.timeout_ms is None else transition.now + command.timeout_ms * _US_PER_MS
+    expires_at = None if command.timeout_ms is None else transition.now + command.timeout_ms * US_PER_MS
     request = RequestState(
         key=command.key,
         id=f"{state.id}-{number}",
@@ -108,5 +106,5 @@ def _rules(transition: Transition, command: OpenRequest) -> Rules:
         starters=transition.policy.starters,
         remind_ms=command.remind_ms,
         escalate_to=escalate_to,
-        escalate_at=None if not escalate_to else transition.now + (command.escalate_ms or 0) * _US_PER_MS,
+        escalate_at=None if not escalate_to else transition.now + (command.escalate_ms or 0) * US_PER_MS,
     )

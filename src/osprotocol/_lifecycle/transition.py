@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._lifecycle.commands import Cancel, ChildChanged
 from osprotocol._lifecycle.holds import STORED_HOLDS, hold_on
 from osprotocol._lifecycle.policy import Policy, parse_policy
 from osprotocol._lifecycle.rules import escalates_at
@@ -12,8 +14,6 @@ from osprotocol._lifecycle.state import Decision, Event, Followup, RequestState,
 from osprotocol._values.json import encode
 from osprotocol.errors import FencedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
-
-_US_PER_MS = 1_000
 
 
 def child_category(state: RunState | None) -> str:
@@ -132,8 +132,6 @@ class Transition:
             self.close_open_requests()
         self.emit(type, value, status=status, text=text)
         if state.children_moving or state.children_waiting:
-            from osprotocol._lifecycle.commands import Cancel
-
             reason = f"the parent run ended {status.value}"
             self.follow("children", Cancel(f"run:{state.id}", reason, None, following=True))
         if state.executing and status is RunStatus.CANCELLED:
@@ -205,8 +203,6 @@ class Transition:
     def _notify_parent(self, state: RunState) -> None:
         before, after = child_category(self.before), child_category(state)
         if before != after:
-            from osprotocol._lifecycle.commands import ChildChanged
-
             command = ChildChanged(state.id, state.position or "", before, after, state.cancel == "cancelling")
             self.follow("parent", command)
 
@@ -263,10 +259,10 @@ def timeout_at(state: RunState) -> int | None:
     if policy.timeout_ms is None or state.timed_out or state.attempt_at is None or state.cancel == "cancelling":
         return None
     if policy.timeout_clock == "wall":
-        return state.attempt_at + policy.timeout_ms * _US_PER_MS
+        return state.attempt_at + policy.timeout_ms * US_PER_MS
     if state.active_since is None:
         return None
-    return state.active_since + policy.timeout_ms * _US_PER_MS - state.active_us
+    return state.active_since + policy.timeout_ms * US_PER_MS - state.active_us
 
 
 def timeout_left(state: RunState) -> int | None:
@@ -276,7 +272,7 @@ def timeout_left(state: RunState) -> int | None:
         return None
     if policy.timeout_clock == "wall" or state.active_since is not None or state.cancel == "cancelling":
         return None
-    return max(0, policy.timeout_ms * _US_PER_MS - state.active_us)
+    return max(0, policy.timeout_ms * US_PER_MS - state.active_us)
 
 
 def _due_at(state: RunState, held: bool) -> int | None:

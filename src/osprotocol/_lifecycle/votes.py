@@ -59,6 +59,7 @@ from osprotocol.errors import (
 )
 
 DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
+_Answer = Vote | Respond | Delegate | Reassign | Deliver
 
 
 def check_person(by: str) -> str:
@@ -118,17 +119,13 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
 
 
 def _ready_to_answer(
-    transition: Transition,
-    request_id: str | None,
-    kinds: tuple[str, ...],
-    by: str,
-    seen: str | None,
-    eligibility: Eligibility,
+    transition: Transition, command: _Answer, kinds: tuple[str, ...], seen: str | None = None
 ) -> tuple[RequestState, str] | None:
     """Return the request and the person's key; None if the answer is too late, which sets `transition.error`."""
-    check_person(by)
-    person = eligibility.key(by)
-    request = _find_request(transition, request_id, kinds)
+    check_person(command.by)
+    eligibility = Eligibility() if isinstance(command, Deliver) else command.eligibility
+    person = eligibility.key(command.by)
+    request = _find_request(transition, command.request_id, kinds)
     state = transition.state
     if not request.is_open:
         responses = decode(request.responses)
@@ -143,12 +140,6 @@ def _ready_to_answer(
     if seen is not None and seen not in (f"{request.revision}:{request.digest}", request.digest):
         raise StaleRequestError(state.id, request.id, seen[:90], f"{request.revision}:{request.digest}")
     return request, person
-
-
-def _escalate_if_due(transition: Transition, request: RequestState) -> RequestState:
-    """Return the request, escalated if that is due, even if no worker has fired its timer yet."""
-    escalation = escalates_at(request.rules) if request.is_open else None
-    return request if escalation is None or transition.now < escalation else escalate(transition, request)
 
 
 def _voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> VoterSlot:
@@ -180,7 +171,7 @@ def vote(transition: Transition, command: Vote) -> None:
     found = _find_request(transition, command.request_id, ("approval",))
     command = edits.with_current_fields(found, command)
     version = edits.version_meant(found, command)
-    ready = _ready_to_answer(transition, command.request_id, ("approval",), command.by, version, command.eligibility)
+    ready = _ready_to_answer(transition, command, ("approval",), version)
     if ready is None:
         return
     request, person = ready
@@ -190,7 +181,7 @@ def vote(transition: Transition, command: Vote) -> None:
     if value is None and _has_voted(transition, request, person, command):
         transition.reply = request
         return
-    request = _escalate_if_due(transition, request)
+    request = escalate_if_due(transition, request)
     # Votes on the payload before an edit do not count, and do not occupy a slot.
     slot = _voter_slot(transition, request if value is None else request._replace(responses="[]"), command)
     if value is not None:
@@ -243,17 +234,14 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
 
 
 def respond(transition: Transition, command: Respond) -> None:
-    request_id = command.request_id
-    if request_id is None and attention_for(transition.state, RESTORED):
+    if command.request_id is None and attention_for(transition.state, RESTORED):
         asked = [one for one in transition.state.requests if one.is_open and one.kind in ("input", "attention")]
         meant = meant_by(decode(command.answer), {one.id: decode(one.payload) for one in asked})
-        request_id = meant[0] if len(meant) == 1 else None
-    ready = _ready_to_answer(
-        transition, request_id, ("input", "attention"), command.by, command.seen, command.eligibility
-    )
+        command = command._replace(request_id=meant[0] if len(meant) == 1 else None)
+    ready = _ready_to_answer(transition, command, ("input", "attention"), command.seen)
     if ready is None:
         return
-    request = _escalate_if_due(transition, ready[0])
+    request = escalate_if_due(transition, ready[0])
     slot, answer = _voter_slot(transition, request, command), command.answer
     if request.kind == "attention":
         if len(command.answer) > limits.PAYLOAD_BYTES:
@@ -288,7 +276,7 @@ def _checked_answer(transition: Transition, request: RequestState, schema_json: 
 
 def deliver(transition: Transition, command: Deliver) -> None:
     """Deliver a message to the request that waits for it, unless that request has expired."""
-    ready = _ready_to_answer(transition, command.request_id, ("message",), command.by, None, Eligibility())
+    ready = _ready_to_answer(transition, command, ("message",))
     if ready is not None:
         response = _response_record(transition, VoterSlot(command.by), command.by, None, None)
         sent = {} if command.sent is None else {"sent": {"at": command.sent[0], "afterEvent": command.sent[1]}}
@@ -297,9 +285,7 @@ def deliver(transition: Transition, command: Deliver) -> None:
 
 def delegate(transition: Transition, command: Delegate) -> None:
     """Let another person answer on an approver's behalf."""
-    ready = _ready_to_answer(
-        transition, command.request_id, ("approval", "input"), command.by, None, command.eligibility
-    )
+    ready = _ready_to_answer(transition, command, ("approval", "input"))
     if ready is None:
         return
     request, person = ready
@@ -310,7 +296,7 @@ def delegate(transition: Transition, command: Delegate) -> None:
         check_not_group(command.to)
     if not request.is_open:
         raise RequestClosedError(run_id, request.id, request.status)
-    request = _escalate_if_due(transition, request)
+    request = escalate_if_due(transition, request)
     approvers, slot = tuple(decode(request.approvers)), _voter_slot(transition, request, command)
     if not approvers:
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
@@ -337,9 +323,7 @@ def delegate(transition: Transition, command: Delegate) -> None:
 
 def reassign(transition: Transition, command: Reassign) -> None:
     """Move an approver's slot to another person. Stored as a delegation, so the approvers still match the code."""
-    ready = _ready_to_answer(
-        transition, command.request_id, ("approval", "input"), command.by, None, command.eligibility
-    )
+    ready = _ready_to_answer(transition, command, ("approval", "input"))
     if ready is None:
         return
     request, key = ready[0], command.eligibility.key
@@ -352,7 +336,7 @@ def reassign(transition: Transition, command: Reassign) -> None:
         raise InvalidOptionError("to", "must be another person")
     if request.approvers == "[]":
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
-    request = _escalate_if_due(transition, request)
+    request = escalate_if_due(transition, request)
     rules = parse_rules(request.rules)
     if any(
         one.reassigned and (key(one.by), key(one.to)) == (key(command.old), key(command.to)) for one in rules.handed
@@ -473,8 +457,11 @@ def expire(transition: Transition, request: RequestState) -> None:
     close(transition, request, "expired", {"requestId": request.id})
 
 
-def escalate(transition: Transition, request: RequestState) -> RequestState:
-    """Add the escalation approvers to a request that is still open."""
+def escalate_if_due(transition: Transition, request: RequestState) -> RequestState:
+    """Add the escalation approvers to an open request if that is due, even if no worker has fired its timer yet."""
+    escalation = escalates_at(request.rules) if request.is_open else None
+    if escalation is None or transition.now < escalation:
+        return request
     rules = parse_rules(request.rules)
     request = request._replace(
         approvers=encode([*decode(request.approvers), *rules.escalate_to]),
@@ -506,9 +493,5 @@ def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
         message=command.message[: limits.TEXT_CHARACTERS],
     )
     transition.put(request)
-    transition.emit(
-        "request.reopened",
-        {"requestId": request.id, "revision": request.revision, "message": request.message},
-        request.position,
-        request.kind,
-    )
+    data = {"requestId": request.id, "revision": request.revision, "message": request.message}
+    transition.emit("request.reopened", data, request.position, request.kind)
