@@ -15,18 +15,7 @@ CARRIED = "@"
 """Before the position of a request that was asked in the chapter before, where something else may be asked now."""
 
 
-def apply(transition: Transition, command: ContinueWith | CarryOver | ReuseRequest) -> None:
-    """Do what a command about chapters says."""
-    match command:
-        case ContinueWith():
-            _continue_with(transition, command)
-        case CarryOver():
-            _carry_over(transition, command)
-        case ReuseRequest():
-            _reuse(transition, command)
-
-
-def _continue_with(transition: Transition, command: ContinueWith) -> None:
+def continue_with(transition: Transition, command: ContinueWith) -> None:
     """Begin the next chapter: attempts, timeout and the count of events start anew.
 
     A pause stays. So does a cancel that the code has not been told of: it is told at its first wait in this chapter.
@@ -56,18 +45,17 @@ def _continue_with(transition: Transition, command: ContinueWith) -> None:
     transition.wake(number)
 
 
-def _carry_over(transition: Transition, command: CarryOver) -> None:
+def carry_over(transition: Transition, command: CarryOver) -> None:
     """Keep a request, open or decided, for code that asks the same in this chapter."""
     request = _named(transition, command.request_id)
     if request.status == "cancelled" or request.position is None:
         return
     transition.put(request._replace(position=f"{CARRIED}{request.position}"))
     told = {"requestId": request.id, "prompt": request.prompt}
-    transition.emit("request.carried", told, name=request.kind)
-    transition.events[-1] = transition.events[-1]._replace(digest=command.ask_digest)
+    transition.emit("request.carried", told, name=request.kind, digest=command.ask_digest)
 
 
-def _reuse(transition: Transition, command: ReuseRequest) -> None:
+def reuse(transition: Transition, command: ReuseRequest) -> None:
     """The code asks what the chapter before asked: that request goes on, with its votes, deadline and answer."""
     transition.fence(command.epoch)
     request = _named(transition, command.request_id)
@@ -75,8 +63,8 @@ def _reuse(transition: Transition, command: ReuseRequest) -> None:
         raise transition.rejection(f"ask for {request.kind}", "it is ending")
     request = request._replace(position=command.position)
     transition.put(request)
-    number = transition.emit("request.reused", request_event_data(request), command.position, request.kind)
-    transition.events[-1] = transition.events[-1]._replace(digest=command.ask_digest)
+    data = request_event_data(request)
+    number = transition.emit("request.reused", data, command.position, request.kind, digest=command.ask_digest)
     if not request.is_open:
         transition.wake(number)  # it was decided between the chapters
     transition.reply = request

@@ -5,16 +5,7 @@ from __future__ import annotations
 import re
 
 from osprotocol._foundation.clock import US_PER_MS, to_iso
-from osprotocol._lifecycle.commands import (
-    AwaitStopped,
-    Cancel,
-    Complete,
-    Continue,
-    EndCancelled,
-    Fail,
-    FailedTry,
-    JudgeCancel,
-)
+from osprotocol._lifecycle.commands import AwaitStopped, Cancel, Complete, Continue, Fail, FailedTry, JudgeCancel
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
 from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.policy import backoff_us
@@ -172,11 +163,6 @@ def end_cancelled(transition: Transition, reason: str | None, by: str | None) ->
     by = state.cancel_by if state.cancel_by is not None else by
     transition.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or transition.now)
     transition.end(RunStatus.CANCELLED, "run.cancelled", {"by": by, "reason": reason})
-
-
-def end_cancelled_by_code(transition: Transition, command: EndCancelled) -> None:
-    transition.fence(command.epoch)
-    end_cancelled(transition, command.reason, command.by)
 
 
 def record_successor(transition: Transition, command: Continue) -> None:

@@ -74,8 +74,8 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
         at_sign="either" if state.is_from_first_release else "group",
     )
     transition.put(request)
-    transition.emit("request.opened", request_event_data(request), position=command.position, name=command.kind)
-    transition.events[-1] = transition.events[-1]._replace(digest=command.ask_digest or None)
+    data = request_event_data(request)
+    transition.emit("request.opened", data, command.position, command.kind, digest=command.ask_digest or None)
     if command.release:
         transition.set(owner=None, executing=False, wake=0, retrying=None)
     if command.position is None and command.kind != "attention":

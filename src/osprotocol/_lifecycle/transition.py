@@ -58,12 +58,13 @@ class Transition:
         *,
         status: RunStatus | None = None,
         text: str | None = None,
+        digest: str | None = None,
     ) -> int:
         """Append an event and return its number. `value` is plain data; `text` is already JSON."""
         number = self.state.event + len(self.events) + 1
         if value is not None:
             text = encode(value)
-        self.events.append(made_of(Event, (number, self.now, type, status, position, name, None, None, text, None)))
+        self.events.append(made_of(Event, (number, self.now, type, status, position, name, digest, None, text, None)))
         return number
 
     def follow(self, target: str, command: Any) -> None:

@@ -255,8 +255,8 @@ def respond(transition: Transition, command: Respond) -> None:
         spending.raise_budget(transition, request, decode(command.answer))
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
         payload = decode(request.payload)
-        transition.emit("record.accepted", {"by": command.by}, payload["key"], payload["accept"]["name"])
-        transition.events[-1] = transition.events[-1]._replace(digest=payload["accept"]["digest"])
+        call = payload["accept"]
+        transition.emit("record.accepted", {"by": command.by}, payload["key"], call["name"], digest=call["digest"])
 
 
 def _checked_answer(transition: Transition, request: RequestState, schema_json: str, answer: str) -> str:
