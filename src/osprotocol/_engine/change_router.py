@@ -48,9 +48,7 @@ class ChangeRouter(Interest):
         self.on_failover: list[Callable[[], None]] = []
         self.listeners = Listeners()
         self.membership: Membership | None = None
-        self.feed = ChangeFeed(
-            self._store, self.is_interested, lambda: worker.writer.is_settled, self.distribute, watch
-        )
+        self.feed = ChangeFeed(self._store, worker.writer, self.distribute, watch)
 
     def is_interested(self) -> bool:
         if self.membership is not None:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import Store, WriteWatcher
 from osprotocol._store.transaction import Change
+from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 
 _POLL_S = 0.025
@@ -27,17 +28,10 @@ class ChangeFeed:
     """
 
     def __init__(
-        self,
-        store: Store,
-        is_wanted: Callable[[], bool],
-        is_free: Callable[[], bool],
-        distribute: Callable[[dict[int, Change]], None],
-        watch: WriteWatcher | None,
+        self, store: Store, writer: Writer, distribute: Callable[[dict[int, Change]], None], watch: WriteWatcher | None
     ) -> None:
         self._store = store
-        # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
-        self._is_free = is_free
-        self._is_wanted = is_wanted
+        self._writer = writer
         self._distribute = distribute
         self._handle: asyncio.TimerHandle | None = None
         self._waking: asyncio.TimerHandle | None = None
@@ -54,9 +48,10 @@ class ChangeFeed:
 
     def ensure(self) -> None:
         """Start polling, unless the feed is already active."""
-        if self._store.is_resting and self._waking is None and not self._stopped and self._is_wanted():
+        interest = self._store.interest
+        if self._store.is_resting and self._waking is None and not self._stopped and interest.is_interested():
             self._waking = self._loop.call_later(_DROPPED_S, self._wake_store)
-        if self._handle is None and not self._asleep and not self._stopped and self._is_wanted():
+        if self._handle is None and not self._asleep and not self._stopped and interest.is_interested():
             self._until_s = max(self._until_s, loop_s(self._loop) + self._awake_s)
             self._handle = self._loop.call_later(self._pause_s, self._poll)
 
@@ -76,7 +71,7 @@ class ChangeFeed:
     def _poll(self) -> None:
         self._handle = None
         is_read = self._deliver()
-        if self._stopped or not self._is_wanted():
+        if self._stopped or not self._store.interest.is_interested():
             return
         if self._watch is not None and is_read and loop_s(self._loop) >= self._until_s:
             self._sleep(self._watch)
@@ -87,7 +82,8 @@ class ChangeFeed:
     def _deliver(self) -> bool:
         """Distribute what other processes have committed. Return False if it cannot be read now."""
         changes = None
-        if self._is_free():
+        # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
+        if self._writer.is_settled:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:
