@@ -364,7 +364,7 @@ class History:
         source = self.run
 
         def fork(transaction: Transaction) -> None:
-            self.run = retry_or_fork(transaction, source, new).state.key
+            self.run = retry_or_fork(transaction, source, new).key
             self._ask(transaction)
 
         self.tally.mark("forked")

@@ -342,7 +342,7 @@ class EmbeddedEngine:
         new = retry_fork.NewRun(self.ids.run_id(self.clock.now()), kind, after_step, again, by, who)
         # Add the listener before anything else can happen to the run, so that it sees even the first change.
         state = await self.writer.execute(
-            lambda transaction: retry_fork.retry_or_fork(transaction, key, new).state,
+            lambda transaction: retry_fork.retry_or_fork(transaction, key, new),
             force_sync=True,
             at_once=lambda stored: self.router.watch(stored.key, listener),
         )

@@ -27,7 +27,7 @@ from osprotocol._runtime.replay import (
 )
 from osprotocol._store import decisions, messages
 from osprotocol._store.reader import last_successor
-from osprotocol._store.transaction import Change, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
@@ -58,7 +58,7 @@ class NewRun(NamedTuple):
     who: Acting | None
 
 
-def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
+def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
     """Start a new run with part of another's journal.
 
     Raises:
@@ -111,13 +111,13 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
         queue=state.queue,
         keep_us=state.keep_us,
     )
-    started = transaction.apply(None, start)
+    transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.audit(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
     _inherit(transaction, start.key, state, events, kept)
     reapproval.copy_gates(transaction, state, start.key, last, judge)
     review.warn(start.key)
-    return Change(transaction.state(start.key), started.events)
+    return transaction.state(start.key)
 
 
 def _format_after(transaction: Transaction, source: RunState, review: reapproval.Review) -> int:
