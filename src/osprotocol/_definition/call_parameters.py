@@ -34,8 +34,8 @@ class CallParameters(Parameters):
                 types[one.name], defaults[one.name] = GenericAlias(dict, (str, types[one.name])), {}
             elif one.default is not Parameter.empty:
                 defaults[one.name] = one.default
-                if one.default is None and types[one.name] is not Any:
-                    types[one.name] = _or_none(types[one.name])  # as in `user: str = None`
+                if one.default is None and types[one.name] is not Any:  # as in `user: str = None`
+                    types[one.name] = Optional[types[one.name]]  # noqa: UP045 - not every annotation supports `|`
         super().__init__(owner, {**types, _POSITIONAL: int}, {**defaults, _POSITIONAL: 0})
         self._names, self._defaults = tuple(types), defaults
         self._signature = Signature(parameters)
@@ -94,7 +94,3 @@ class CallParameters(Parameters):
         parameters = list(self._signature.parameters.values())
         last = max((at for at, one in enumerate(parameters) if one.kind in unnamed and one.name in values), default=0)
         return {one.name: one.default for one in parameters[:last] if one.default is not one.empty}
-
-
-def _or_none(kind: Any) -> Any:
-    return Optional[kind]  # noqa: UP045 - not every annotation supports `|`

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial, wraps
 from itertools import count
 from typing import Any, TypeAlias
@@ -23,13 +23,12 @@ from osprotocol.agents._langgraph.config import CALL, intercepting, options_of, 
 from osprotocol.agents._langgraph.retries import without_delays
 from osprotocol.agents._langgraph.savers import is_on
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
-from osprotocol.agents._langgraph.steps import GraphRun, NodeStep, above, as_async, place_of
+from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, above, as_async, place_of
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import WorkflowDefinitionError
 
 Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"
-Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
 
 
 def _is_entrypoint(graph: Graph) -> bool:

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
 from itertools import count
-from typing import Any
+from typing import Any, TypeAlias
 
 from langchain_core.runnables import RunnableConfig
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
@@ -37,6 +37,7 @@ from osprotocol.agents._streaming import Stream
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 
+Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
 _VALUES = GraphValues()
 
@@ -114,13 +115,7 @@ class NodeStep:
     """
 
     def __init__(
-        self,
-        run: GraphRun,
-        name: str,
-        invoke: Callable[[Any, RunnableConfig], Awaitable[Any]],
-        state: Any,
-        config: RunnableConfig,
-        keys: frozenset[str],
+        self, run: GraphRun, name: str, invoke: Invoke, state: Any, config: RunnableConfig, keys: frozenset[str]
     ) -> None:
         self._run, self._name, self._invoke = run, name, invoke
         self._state, self._config, self._keys = state, config, keys
