@@ -97,7 +97,7 @@ def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
             names = ", ".join(one["by"] for one in decode(request.responses))
             text = f"request {request.id} was {request.status} by {names}, but {UNUSED}"
             transaction.annotate(request, UNUSED)
-            transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+            transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
 
 
 def note_used(transaction: Transaction, request_id: str) -> None:
@@ -106,7 +106,7 @@ def note_used(transaction: Transaction, request_id: str) -> None:
         if request.message == UNUSED:
             text, state = f"a retry has used the answer to request {request.id}", transaction.state(request.run)
             transaction.annotate(request, None)
-            transaction.log(LogRow(state.key, transaction.now, "info", text, state.attempt, None, None))
+            transaction.log(LogRow(state.key, transaction.now, "info", text, state.attempt))
 
 
 def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:

@@ -231,7 +231,7 @@ def log_unread(transaction: Transaction) -> None:
             if unread:
                 names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
                 text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
-                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
 
 
 def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
@@ -305,6 +305,4 @@ def _log_skipped(transaction: Transaction, request: RequestState, message: int, 
         answer_call(transaction, request.run, name, message, answer)
         return
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
-    transaction.log(
-        LogRow(request.run, transaction.now, "warning", text, transaction.state(request.run).attempt, None, None)
-    )
+    transaction.log(LogRow(request.run, transaction.now, "warning", text, transaction.state(request.run).attempt))

@@ -109,8 +109,8 @@ class LogRow(NamedTuple):
     level: str
     message: str
     attempt: int
-    step: str | None
-    fields: str | None
+    step: str | None = None
+    fields: str | None = None
     position: str | None = None
 
 

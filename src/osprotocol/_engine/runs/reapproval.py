@@ -98,7 +98,7 @@ class Review:
     def warn(self, key: int) -> None:
         """Log to a run what cannot be requested again."""
         for text in list(self._warnings)[:_MOST_WARNINGS]:
-            self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1, None, None))
+            self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1))
 
     def _records_of(self, run: RunState, replay: Replay) -> list[Recorded]:
         """Return a run's requests and child runs, and note the decisions of its earlier chapters."""

@@ -86,7 +86,7 @@ class RunLogs:
         self._warned[run_id, message] = None
         if len(self._warned) > _RUNS_COUNTED:
             self._warned.pop(next(iter(self._warned)))
-        self._put([LogRow(run, self._clock.now(), "warning", message, attempt, None, None)], only_new=True)
+        self._put([LogRow(run, self._clock.now(), "warning", message, attempt)], only_new=True)
 
     def is_half_full(self, run: int) -> bool:
         """Return whether a run's log, as counted in this process, is over half of its limit."""
