@@ -37,7 +37,11 @@ class Wait(asyncio.Future[Any]):
 
 
 class Join(Wait):
-    """The wait of a branch for the branches of its group."""
+    """The wait of a branch for the branches of its group. `close_group` lets no more start, and returns them."""
+
+    def __init__(self, close_group: Callable[[], list[Branch]]) -> None:
+        super().__init__()
+        self.close_group = close_group
 
 
 class HostedCode(Protocol):

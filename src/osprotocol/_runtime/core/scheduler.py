@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation.tasks import start_task
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch, Join, Wait
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.pacing import FEW, Pacer
 from osprotocol._runtime.core.phases import Phase
@@ -183,11 +183,19 @@ class Scheduler:
             self.pump()
 
     def cancel_branch(self, branch: Branch) -> None:
-        """Raise `asyncio.CancelledError` where a branch waits now."""
-        if branch.wait is not None and not branch.wait.done():
-            self.throw(branch.wait, asyncio.CancelledError(self.claim.state.cancel_reason or "cancelled"))
-        elif (branch.step is not None or branch.is_foreign) and branch.task is not None:
-            branch.task.cancel(self.claim.state.cancel_reason or "cancelled")
+        """Raise `asyncio.CancelledError` where a branch waits now, and in all branches below it.
+
+        They get it in one go: a commit or the end of a step could resume one while it is passed down.
+        """
+        reason, pending = self.claim.state.cancel_reason or "cancelled", [branch]
+        for one in pending:
+            if one.wait is not None and not one.wait.done():
+                pending += one.wait.close_group() if isinstance(one.wait, Join) else ()
+                self.throw(one.wait, asyncio.CancelledError(reason))
+            elif (one.step is not None or one.is_foreign) and one.task is not None:
+                one.task.cancel(reason)
+            elif one.task in self.branches and not (one.wait and (one.wait.cancelled() or one.wait.exception())):
+                self.loop.call_soon(self.cancel_branch, one)  # it is about to run, and gets it where it waits next
 
     def unwind(self) -> None:
         """End every branch where it waits. A warm copy has no cleanup, so a large one takes its time."""

@@ -63,9 +63,10 @@ class FanOut(BranchGroup):
         try:
             await self._join()
         finally:
-            # No more start. Break the reference cycle, so that the outcomes are freed once the code drops them.
+            # No more start. Break the reference cycles, so that the outcomes are freed once the code drops them.
             self._branches.clear()
             self._waiting.clear()
+            self._wait = None
             if attempt.caller.draws is not None:
                 attempt.caller.draws.join(position)
         if self._is_interrupted and not self.is_stopped and branch.is_stopped and branch.may_clean_up:
@@ -140,16 +141,19 @@ class FanOut(BranchGroup):
                 else:  # after the branches that are already queued to start
                     attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._wait)])
 
+    def _close(self) -> list[Branch]:
+        self._is_closed = True
+        return self._branches
+
     async def _join(self) -> None:
         cancelled: BaseException | None = None
         while self._left:
-            self._wait = Join()
+            self._wait = Join(self._close)
             try:
                 await self._attempt.scheduler.wait_on(self._branch, self._wait)
             except asyncio.CancelledError as error:
                 cancelled = error
-                self._is_closed = True
-                for other in self._branches:
+                for other in self._close() if self._wait.cancelled() else ():  # by `asyncio.timeout` or its like
                     self._attempt.scheduler.cancel_branch(other)
         if cancelled is not None:
             raise cancelled

@@ -222,7 +222,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
             raise  # its code misused the context: repaired code executes it again
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             if attempt.cancellation.is_delivered and not is_cleanup:
-                _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
+                await _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
             if is_worker_stopping(attempt) and not isinstance(error, StepTimedOutError):
                 if attempt.scheduler.busy:  # the run is parked when its other steps have ended
                     attempt.gate.hold("shutdown")
@@ -239,7 +239,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
         else:
             outcome = call.entry("step.completed", _text_of(attempt, data), started_at)
             if attempt.cancellation.is_delivered and not is_cleanup:
-                _end_cancelled(call, outcome)
+                await _end_cancelled(call, outcome)
             if branch.group is not None:
                 await attempt.await_turn(branch, outcome)
             await attempt.journal.conclude(branch, outcome)
@@ -255,7 +255,7 @@ async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: Bas
     raise failure_of(call, info, copy)
 
 
-def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
+async def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     """Record the late outcome of a step that finished although its run was cancelled, and deliver the cancel.
 
     Raises:
@@ -265,6 +265,8 @@ def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     task = call.branch.task
     if task is not None and task.cancelling():
         task.uncancel()
+    elif "spreading" in call.attempt.gate.holds:  # it is on its way through hosted code, which must not get it twice
+        await call.attempt.scheduler.wait_on(call.branch, call.attempt.gate.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")
 
 
