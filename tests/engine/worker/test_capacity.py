@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import threading
+from unittest.mock import Mock
 
 import pytest
 
 from osprotocol import Context, connect, step, task, workflow
 from osprotocol._engine.worker import capacity, jams, membership
+from osprotocol._engine.worker.capacity import Capacity
 from osprotocol._runtime.core.pools import threads
+from osprotocol._runtime.core.pools.slots import Slots
 from tests.processes.waiting import until, until_it
 from tests.runtime.processes import tasks
+from tests.runtime.rig import Rig
 
 gate = threading.Event()
 
@@ -143,3 +147,14 @@ async def test_tasks_that_wait_for_tasks_and_fill_a_worker_are_stuck(tmp_path, m
         async with working(tmp_path):
             assert await execution.result
         assert not await stuck()
+
+
+async def test_a_step_that_still_waits_after_its_code_has_ended_does_not_stop_the_checks():
+    rig, slots, on_room = Rig(), Slots(0), Mock()
+    capacity = Capacity(Mock(attempts={}, running=Mock(steps=())), on_room, Mock())
+    capacity.scarce["threads"] = slots
+    await rig.start(lambda branch: slots.wait(rig.scheduler, branch))
+    rig.claim.move("end")
+    capacity._check()
+    capacity._check()
+    assert on_room.call_count == 2

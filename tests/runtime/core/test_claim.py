@@ -70,3 +70,8 @@ async def test_a_warm_copy_continues_with_the_new_epoch():
     claim = claim_in("warm")
     claim.renew(claim.state.but(epoch=2))
     assert (claim.phase, claim.epoch) == ("executing", 2)
+
+
+async def test_the_code_of_a_warm_copy_may_end_while_it_catches_up():
+    (claim := claim_in("loading")).move("end")
+    assert claim.phase == "ended"

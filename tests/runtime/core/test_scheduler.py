@@ -47,3 +47,8 @@ async def test_nothing_is_delivered_until_all_paced_actions_have_run():
     rig.scheduler.pace(partial(order.append, number) for number in range(100))
     await done.wait()
     assert (order, rig.scheduler.runnable) == (list(range(100)), 0)
+
+
+async def test_an_attempt_whose_code_never_began_is_let_go_when_it_unwinds():
+    (rig := Rig()).residence.fence()
+    assert rig.scheduler.pump is not rig.pump

@@ -113,9 +113,9 @@ class Capacity:
             staying, has_only_tasks = set[str](), not self._held_by_workflows(slots)
             for claim, waits in slots.waits_by_run().items():
                 self._seen.add(waits[0])
-                attempt, name, pool = self._host.attempts[claim.key], claim.workflow.name, claim.workflow._pool
-                if waits[0] not in seen:
+                if waits[0] not in seen or claim.is_over:  # branches may outlast code that has failed
                     continue
+                attempt, name, pool = self._host.attempts[claim.key], claim.workflow.name, claim.workflow._pool
                 if pool:
                     self._expected_us.clear()
                 if attempt.scheduler.busy == len(waits) and self._is_in_the_way(attempt):

@@ -18,7 +18,7 @@ from osprotocol.context import Context
 
 _RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _HOSTING = os.path.join(_RUNTIME, "hosting", "hosted.py")
-_DRIVER = os.path.join(_RUNTIME, "core", "driver.py")
+_DRIVER = f"{__package__}.driver"
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
 _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
@@ -90,7 +90,7 @@ def _has_timer(holder: Any, frame: FrameType) -> bool:
 def frames_of_branch() -> Iterator[FrameType]:
     """Yield the frames of the code that the current branch runs, from the innermost."""
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_code.co_filename != _DRIVER:
+    while frame is not None and frame.f_globals.get("__name__") != _DRIVER:
         if not frame.f_code.co_filename.startswith(_RUNTIME):
             yield frame
         frame = frame.f_back

@@ -70,9 +70,9 @@ def drive(
             error = diagnostics.on_foreign_await(code, awaited)
             if error is not None:
                 continue
-            scheduler.set_awaits_foreign(branch, True)
             if branch.is_stopped and not claim.is_over:
                 cancellation.cancel_foreign_await(branch)
+            scheduler.set_awaits_foreign(branch, True)
         elif branch in stall.blocked_s:
             stall.blocked_s[branch] += monotonic_s() - stall.since
         try:

@@ -21,11 +21,11 @@ class Phase(StrEnum):
     ENDED = "ended"  # the workflow's function has returned or raised
 
 
-_EXITS: dict[Trigger, Phase] = {"leave": Phase.UNWINDING, "fence": Phase.FENCED}
+_EXITS: dict[Trigger, Phase] = {"leave": Phase.UNWINDING, "fence": Phase.FENCED, "end": Phase.ENDED}
 TRANSITIONS: dict[Phase, dict[Trigger, Phase]] = {
     Phase.LOADING: {"loaded": Phase.EXECUTING, **_EXITS},
-    Phase.EXECUTING: {"load": Phase.LOADING, "yield": Phase.AWAITING, "park": Phase.WARM, "end": Phase.ENDED, **_EXITS},
-    Phase.AWAITING: {"activate": Phase.EXECUTING, "park": Phase.WARM, "end": Phase.ENDED, **_EXITS},
+    Phase.EXECUTING: {"load": Phase.LOADING, "yield": Phase.AWAITING, "park": Phase.WARM, **_EXITS},
+    Phase.AWAITING: {"activate": Phase.EXECUTING, "park": Phase.WARM, **_EXITS},
     Phase.WARM: {"activate": Phase.EXECUTING, "leave": Phase.EVICTED, "fence": Phase.EVICTED},
 }
 PARKED = Phase.WARM, Phase.EVICTED

@@ -199,6 +199,7 @@ class Scheduler:
 
     def unwind(self) -> None:
         """End every branch where it waits. A warm copy has no cleanup, so a large one takes its time."""
+        self.pump = _ignore
         self._stop_pacing()
         if self.claim.phase is Phase.EVICTED and len(self.branches) > FEW:
             self.pace(partial(self.throw, one.wait, Unwind()) for one in self.branches.values() if one.wait is not None)
