@@ -79,7 +79,7 @@ async def execute_step(
         call = StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
     arguments, definition, replay = call.arguments, call.definition, attempt.replay
     recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
-    if recorded is not None and replay.reusable:
+    if recorded is not None and replay.reusable.by_id:
         attempt.matcher.note_divergence(call.position)
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
