@@ -99,7 +99,7 @@ BUGS = (
         'if await _query(self._store, self._writer, "find_setting", restore.MARK):',
         'if not await _query(self._store, self._writer, "find_setting", restore.MARK):',
         Node("tests/store/test_restore.py::test_what_may_have_gone_on_in_the_original_asks_first"),
-        r"Right contains 2 more items",
+        r"Right contains 3 more items",
     ),
     Bug(
         "the start's key is looked up outside of its commit",
