@@ -116,10 +116,9 @@ def _withhold_answer(name: str, number: int, out: WriteBuffer) -> None:
 
 def _write_answer(name: str, number: int, outcome: Outcome, text: str, out: WriteBuffer) -> None:
     answer = answer_text(number, outcome, _storable(out, text))
-    record = c.Record(out.claim.epoch, (c.Entry(ANSWERED, None, name, value=answer),))
 
     def write(transaction: Transaction) -> None:
-        transaction.apply(out.claim.key, record)
+        out.claim.record_in(transaction, c.Entry(ANSWERED, None, name, value=answer))
         messages.answer_call(transaction, out.claim.key, name, number, answer)
 
     out.transact(write)

@@ -44,8 +44,9 @@ class StepCall(DescribedStep):
 
     def label(self, recorded: Recorded | None) -> None:
         """Set the key, digest and title for its records. A step that was begun before keeps its own."""
-        attempt, definition, root = self.attempt, self.definition, self.attempt.claim.state.root_of_steps
+        attempt, definition = self.attempt, self.definition
         if recorded is not None or attempt.replay.undone or attempt.replay.displaced:
+            root = attempt.claim.state.root_of_steps
             key, self.digest = attempt.matcher.take_key(self, recorded, root)
             self.key = None if key == f"{root}:{self.position}" else key
         if definition.title is not None:
