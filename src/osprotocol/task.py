@@ -147,6 +147,7 @@ def task(
     codec: StepCodec[Any] | None = None,
     process: bool = False,
     transaction: Callable[[], Any] | str | None = None,
+    ignore_changes: tuple[str, ...] = (),
     queue: str | None = None,
     expires: timedelta | float | None = None,
     keep: timedelta | float | None = None,

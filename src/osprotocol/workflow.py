@@ -34,6 +34,7 @@ from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import digest_of_source
 from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
+from osprotocol._definition.parameter_names import ParameterNames
 from osprotocol._definition.queues import queue_name
 from osprotocol._foundation.ids import check_name
 from osprotocol._foundation.packages import note_application
@@ -99,6 +100,7 @@ class Step(Protocol[P, R_co]):
         codec: StepCodec[Any] | None = None,
         process: bool | None = None,
         transaction: Callable[[], Any] | str | None = None,
+        ignore_changes: tuple[str, ...] | None = None,
     ) -> Step[P, R_co]:
         """Return a copy of the step with different options, as in `step`. Options that you omit do not change."""
 
@@ -132,10 +134,15 @@ class StepDefinition:
         name, package = origin_of(self.function)
         return f"{crc32(name.encode()):08x}/{crc32(package.encode()):08x}"
 
+    @functools.cached_property
+    def parameters(self) -> ParameterNames:
+        """The names of the function's parameters."""
+        return ParameterNames.of(parameters_of(self.function))
+
     def of_method(self, method: MethodType) -> StepDefinition:
         """The same for a call on one object. It is made for each call, so it does without `dataclasses.replace`."""
         made = object.__new__(StepDefinition)
-        vars(made).update(vars(self), function=method, origin="")
+        vars(made).update(vars(self), function=method, origin="", parameters=self.parameters.without_self)
         return made
 
 
@@ -174,6 +181,7 @@ def step(
     codec: StepCodec[Any] | None = None,
     process: bool = False,
     transaction: Callable[[], Any] | str | None = None,
+    ignore_changes: tuple[str, ...] = (),
 ) -> Callable[[Callable[P, R]], Step[P, R]]: ...
 def step(function: Any = None, /, **options: Any) -> Any:
     """Decorate a function as a step. Its result is stored, so a completed step never runs again in its run.
@@ -197,6 +205,8 @@ def step(function: Any = None, /, **options: Any) -> Any:
             cancellation.
         transaction: a SQLAlchemy session factory or the alias of a Django database. The step runs in one transaction
             there, and its rows are written exactly once.
+        ignore_changes: a tuple of parameter names. A completed call keeps its old result although a deploy has changed,
+            added or removed these arguments.
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 
@@ -396,7 +406,7 @@ class Workflow(Generic[P, R]):
         self.function = function
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
         self.version = version
-        self.code = version or ""
+        self.code = self._edition = version or ""
         self._key_code = ""
         refuse_connection(options)
         self.options = options or no_options()
@@ -664,7 +674,9 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     if known is not None and _origin(known) != _origin(defined):
         raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
     # Now, not when somebody asks: by then the file may be that of the next deployment.
-    defined.code = defined.version or digest_of_source(defined.function, Workflow, *Workflow.__subclasses__())
+    source = digest_of_source(defined.function, Workflow, *Workflow.__subclasses__())
+    defined.code = defined.version or source
+    defined._edition = f"{defined.version}/{source}" if defined.version else source  # an edit may keep the version
     defined._key_code = _key_code_of(defined)
     _workflows[defined.name] = defined
     note_application(defined.function)

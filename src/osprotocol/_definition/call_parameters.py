@@ -13,7 +13,7 @@ from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._values.serialization.codec import Report
 from osprotocol.errors import InvalidValueError
 
-_POSITIONAL: Final = "__positional__"
+POSITIONAL: Final = "__positional__"
 """A field beside the arguments: how many were passed by position, if that is fewer than the function allows."""
 
 
@@ -36,7 +36,7 @@ class CallParameters(Parameters):
                 defaults[one.name] = one.default
                 if one.default is None and types[one.name] is not Any:  # as in `user: str = None`
                     types[one.name] = Optional[types[one.name]]  # noqa: UP045 - not every annotation supports `|`
-        super().__init__(owner, {**types, _POSITIONAL: int}, {**defaults, _POSITIONAL: 0})
+        super().__init__(owner, {**types, POSITIONAL: int}, {**defaults, POSITIONAL: 0})
         self._names, self._defaults = tuple(types), defaults
         self._signature = Signature(parameters)
         self._is_decorated = is_decorated
@@ -46,13 +46,13 @@ class CallParameters(Parameters):
     def schema(self) -> dict[str, Any] | None:
         schema = super().schema
         if schema is not None:
-            del schema["properties"][_POSITIONAL]
+            del schema["properties"][POSITIONAL]
         return schema
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
         values = self._values((args, kwargs))
         if not self._is_decorated:
-            values.pop(_POSITIONAL, None)
+            values.pop(POSITIONAL, None)
             # A default such as a sentinel need not be stored: the worker's code has it.
             with suppress(InvalidValueError):
                 return super().dump((), values, report)
@@ -72,10 +72,10 @@ class CallParameters(Parameters):
                 problem += ". If its decorator changes the arguments, put @task on a plain function that calls it"
             raise InvalidValueError(self.what, (("$", problem),)) from None
         positional = len(arguments[0])
-        return dict(bound.arguments) | ({_POSITIONAL: positional} if positional < len(bound.args) else {})
+        return dict(bound.arguments) | ({POSITIONAL: positional} if positional < len(bound.args) else {})
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
-        positional = values.pop(_POSITIONAL, None)
+        positional = values.pop(POSITIONAL, None)
         if self._are_plain and positional is None and tuple(values) == self._names:
             return tuple(values.values()), {}
         defaults = self._defaults_before_positional(values) if self._is_decorated else self._defaults

@@ -51,6 +51,7 @@ class StepOptions:
         title: the template of each call's title.
         process: the step executes in its own process.
         transaction: where the step's rows and its receipt are committed together.
+        ignore_changes: the parameters whose arguments may differ from those of a recorded call.
     """
 
     name: str
@@ -62,6 +63,7 @@ class StepOptions:
     title: str | None = None
     process: bool = False
     transaction: TransactionSource | None = None
+    ignore_changes: tuple[str, ...] = ()
 
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:
@@ -79,6 +81,10 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
     raises = given.get("raises", ())
     if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")
+    names = given.get("ignore_changes", ())
+    if not isinstance(names, tuple) or not all(isinstance(one, str) and one.isidentifier() for one in names):
+        problem = f'must be a tuple of the names of whole parameters, such as ("text",), not {names!r:.60}'
+        raise InvalidOptionError("step.ignore_changes", problem)
     for flag in ("at_most_once", "process"):
         if not isinstance(given.get(flag, False), bool):
             raise InvalidOptionError(f"step.{flag}", "must be True or False")

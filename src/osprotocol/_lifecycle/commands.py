@@ -45,10 +45,11 @@ class FailedTry(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A worker takes the run to execute it; `code` says which code that is."""
+    """A worker takes the run to execute it; `code` says which code that is, and `edition` also its source."""
 
     owner: int
     code: str = ""
+    edition: str = ""
 
 
 class Start(NamedTuple):
@@ -152,7 +153,8 @@ class Yield(NamedTuple):
 
     `seen` is the last event that the attempt has taken up; a wake after it stays. `release` gives the run back;
     `runnable` says that there is code to go on with as soon as nothing holds the run; `is_caught_up` that the
-    code has nevertheless seen every outcome in the journal; `keeps_place` that it goes before newer runs.
+    code has nevertheless seen every outcome in the journal; `keeps_place` that it goes before newer runs;
+    `is_lost` that steps may have been cut off without a record.
     """
 
     epoch: int
@@ -163,6 +165,7 @@ class Yield(NamedTuple):
     is_caught_up: bool = False
     keeps_place: bool = False
     retrying: tuple[FailedTry, ...] | None = None
+    is_lost: bool = False
 
 
 class Activate(NamedTuple):

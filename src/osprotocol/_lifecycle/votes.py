@@ -255,8 +255,10 @@ def respond(transition: Transition, command: Respond) -> None:
         spending.raise_budget(transition, request, decode(command.answer))
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
         payload = decode(request.payload)
-        call = payload["accept"]
-        transition.emit("record.accepted", {"by": command.by}, payload["key"], call["name"], digest=call["digest"])
+        call, given = payload["accept"], decode(command.answer)
+        is_for_all = isinstance(given, dict) and given.get("alike") is True and "edit" in payload
+        data = {"by": command.by, "edit": payload["edit"]} if is_for_all else {"by": command.by}
+        transition.emit("record.accepted", data, payload["key"], call["name"], digest=call["digest"])
 
 
 def _checked_answer(transition: Transition, request: RequestState, schema_json: str, answer: str) -> str:

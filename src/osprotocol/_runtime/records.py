@@ -10,6 +10,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.events import STEPS_RUNNING
 
 WHOLE = 16
 """So many characters of a digest are of all arguments."""
@@ -42,6 +43,7 @@ class Recorded:
         accepted: the other names and digests for which a person has accepted it.
         marks: the text that follows its digest; see `marks.py`.
         format: the newest that the worker knew which wrote its last record; the first if it was inherited.
+        edition: as `code`, and also differs after an edit that keeps a workflow's version.
     """
 
     kind: str
@@ -55,6 +57,7 @@ class Recorded:
     accepted: set[tuple[str | None, str | None]] = field(default_factory=set)
     marks: str = ""
     format: int = FIRST_FORMAT
+    edition: str | None = None
 
     @property
     def marked_digest(self) -> str | None:
@@ -115,6 +118,11 @@ class Recorded:
         """Whether nothing depends on it: a step that has only failed, or a request whose answer no code saw."""
         begun = self.begun.type if self.begun is not None else ""
         return self.completed is None and (self.kind == "request" or begun in ("step.retrying", "step.postponed"))
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether it is a step of which the journal says only that it was running."""
+        return self.completed is None and self.begun is not None and self.begun.type == STEPS_RUNNING
 
     @property
     def is_attention(self) -> bool:
@@ -201,6 +209,10 @@ class ReusableRecords:
         """Return the records of one step or workflow, whatever their arguments."""
         return self._under(kind, name)
 
+    def interrupted(self, name: str) -> list[Recorded]:
+        """Return the interrupted calls of a step."""
+        return list(self._under(STEPS_RUNNING, name))
+
     def with_digest(self, name: str, digest: str) -> Iterable[Recorded]:
         """Return the steps with exactly this digest."""
         return self._under("step", name, digest)
@@ -262,4 +274,5 @@ def _size_of(digest: str | None) -> int:
 def _keys_of(recorded: Recorded) -> set[Hashable]:
     kind, name, digest = recorded.kind, recorded.name, recorded.digest
     by_arguments = (kind, name, (digest or "")[:WHOLE], WHOLE), (kind, name, _size_of(digest))
-    return {(recorded.position,), (kind, name), (kind, name, digest), *(by_arguments if kind == "step" else ())}
+    keys: set[Hashable] = {(recorded.position,), (kind, name), (kind, name, digest)}
+    return keys.union(by_arguments if kind == "step" else (), [(STEPS_RUNNING, name)] * recorded.is_interrupted)

@@ -13,30 +13,22 @@ import tempfile
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import apsw
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
-from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import causes_of
-from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
-from osprotocol._runtime.failures import summary_of
-from osprotocol._runtime.operations.context import execute
-from osprotocol._runtime.replay import read_journal
-from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._runtime.rehearsal import rehearse
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.backup import copy_into
 from osprotocol._sqlite.database import migrate, translated
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import event_in_journal_row
-from osprotocol.engine import for_nobody
 from osprotocol.errors import OSProtocolError
-from osprotocol.workflow import Workflow, known_workflows
+from osprotocol.workflow import known_workflows
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +39,7 @@ class ReplayResult:
         problem: why it would stop or fail; None if it would continue.
         difference: where code and journal disagree, if that is the problem.
         replaces_request: it would withdraw an open request and open a different one.
+        differences: one for each edit that it meets, also behind the first.
     """
 
     run_id: str
@@ -54,6 +47,7 @@ class ReplayResult:
     problem: str | None = None
     difference: Difference | None = None
     replaces_request: bool = False
+    differences: tuple[Difference, ...] = ()
 
 
 async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[ReplayResult]:
@@ -96,75 +90,8 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
         return ReplayResult(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
-    run = ReplayCheck(worker, workflow, state, events)
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
-        for_nobody().run(run.start, execute(run))
-        problem = await run.result()
-    return ReplayResult(state.id, state.workflow, problem, run.difference, bool(run.matcher.replaced))
-
-
-class _DiscardingBuffer(WriteBuffer):
-    """A write buffer that discards everything."""
-
-    def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
-        pass
-
-
-class ReplayCheck(Attempt):
-    """An attempt that unwinds where it would do something new."""
-
-    _buffer = _DiscardingBuffer
-
-    def __init__(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
-        super().__init__(worker, workflow, state, read_journal(events))
-        self.gate.hold("check")
-        self.difference: Difference | None = None
-        self._problem: str | None = None
-        self._ended = asyncio.Event()
-
-    async def result(self) -> str | None:
-        """Return why the run would not continue; None if it would."""
-        try:
-            async with asyncio.timeout(limits.REHEARSAL_MS / 1_000):
-                await self._ended.wait()
-        except TimeoutError:
-            how = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
-            if not self.stop_if_unclaimed(f"it {how}"):
-                self.residence.leave(None)
-                return f"Its code {how}"
-        return self._problem
-
-    def pump(self) -> None:
-        """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
-        if self.scheduler.runnable or self.claim.is_over or "spreading" in self.gate.holds:
-            return
-        if not self.replay.is_over or self.replay.unclaimed:
-            self._replay_next()
-        elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
-            self.residence.leave(None)
-
-    def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
-        """Return no versions: a copy has no workers."""
-        return set()
-
-    def stop_for_mismatch(self, difference: Difference) -> None:
-        self.difference = difference
-        self._problem = difference.text
-        self.residence.leave(None)
-
-    def has_ended(self, error: BaseException | None, result: Any) -> None:
-        if not self.claim.is_over:
-            self.claim.move("end")
-            self._judge(error)
-        self._ended.set()
-
-    def _judge(self, error: BaseException | None) -> None:
-        error = self.diagnostics.verdict(error)
-        if isinstance(error, ChapterEnded):
-            error = None  # it continues in the next chapter
-        how = "it returned" if error is None else f"it raised {summary_of(error)}"
-        if self.cancellation.is_delivered or self.stop_if_unclaimed(how):
-            return
-        if error is not None and not causes_of(error):
-            # Not for a failure in the journal: such a run fails with the old code as well.
-            self._problem = f"It would fail: {how}"
+        run = await rehearse(worker, workflow, state, events)
+    asks_anew = any(not run.replay.recorded[position].is_interrupted for position in run.matcher.replaced)
+    edits = tuple({one.edit: one for one in run.differences}.values())
+    return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits)

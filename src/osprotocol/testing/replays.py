@@ -9,8 +9,7 @@ from types import FrameType
 from typing import Any
 
 from osprotocol._lifecycle.chapters import CONTINUED
-from osprotocol._runtime.operations.context import execute
-from osprotocol._sqlite.replay_check import ReplayCheck
+from osprotocol._runtime.rehearsal import ReplayCheck
 from osprotocol.testing.leaves import Leaves, first_difference, shown
 from osprotocol.testing.places import is_written_by_user
 from osprotocol.testing.trials import Trial
@@ -43,10 +42,6 @@ class _Replayed(Placed, ReplayCheck):
         if not self.claim.is_over:
             self.ended_with = outcome_of(error, result)
         super().has_ended(error, result)
-
-    async def finish(self) -> None:
-        self.worker.variables.copy().run(self.start, execute(self))
-        await self.result()
 
 
 async def check_replays(trial: Trial, variables: Variables, probe: Callable[[], Awaitable[Leaves]]) -> str | None:

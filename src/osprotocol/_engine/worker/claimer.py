@@ -208,7 +208,7 @@ class Claimer:
             return None
         if (self.pauses or start.expires_at) and self._hold_on(transaction, decide(None, start, transaction.now).state):
             return None
-        return c.Claim(host.key, known.code)
+        return c.Claim(host.key, known.code, known._edition)
 
     def is_paused(self, run: RunState, load: Load) -> bool:
         """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""
@@ -429,7 +429,8 @@ class Claimer:
                 return
             if admission.requeue_if_over_rate(transaction, key):
                 return
-            decision = transaction.apply(key, c.Claim(self._host.key, workflow.code if workflow is not None else ""))
+            codes = () if workflow is None else (workflow.code, workflow._edition)
+            decision = transaction.apply(key, c.Claim(self._host.key, *codes))
         except FencedError:
             return
         except Exception as error:

@@ -201,6 +201,7 @@ class Completer:
                 self._callbacks.enqueue(attempt.claim.id, attempt.claim.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
+            self._host.running.record_now(self._host.running.of(attempt.claim.key))
             if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
                 for step in self._host.running.of(attempt.claim.key):
                     step.cancelled.set()

@@ -28,7 +28,7 @@ async def catch_up(attempt: Attempt, claimed: RunState, on_damaged: Callable[[Ru
         if is_warm:
             missed = await _read_missed(attempt, claimed)
         else:
-            async for page in _pages_of(attempt.worker, claimed, claimed.chapter):
+            async for page in pages_of(attempt.worker, claimed, claimed.chapter):
                 if attempt.claim.is_over:
                     break
                 attempt.journal.load(page)
@@ -46,14 +46,14 @@ async def _read_missed(attempt: Attempt, claimed: RunState) -> list[Event]:
     """Return the events after the last that a warm attempt knows. If that one differs, the run is replayed."""
     last = attempt.journal.last
     assert last is not None, "only such attempts are kept"
-    events = [event async for page in _pages_of(attempt.worker, claimed, last.number) for event in page]
+    events = [event async for page in pages_of(attempt.worker, claimed, last.number) for event in page]
     if not events or (events[0].at, events[0].type) != (last.at, last.type):  # the database has lost commits
         attempt.claim.release()
         attempt.residence.fence()
     return events[1:]
 
 
-async def _pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[Event]]:
+async def pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[Event]]:
     """Yield the events of a run from number `first` up to the last that its state knows.
 
     Raises:

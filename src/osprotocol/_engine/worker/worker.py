@@ -24,6 +24,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.driver import Stall
@@ -265,7 +266,8 @@ class Worker:
             state = transaction.state(claimed.key)
             is_ours = state.id == claimed.id and state.owner == self.key and state.epoch == claimed.epoch
             if is_ours and not state.is_final:
-                transaction.apply(state.key, c.Yield(state.epoch, state.event, release=True, runnable=True))
+                command = c.Yield(state.epoch, state.event, release=True, runnable=True, is_lost=state.executing)
+                transaction.apply(state.key, command)
 
         def released(operation: Operation) -> None:
             if isinstance(operation.error, StoreError) and self.accepts:
@@ -307,6 +309,12 @@ class Worker:
         """Reject the functions in a start's options that only a worker of another queue could call."""
         if not self.serves(workflow, options.queue):
             reject_functions(options, options.queue or workflow.queue)
+
+    def diagnose(self, attempt: Attempt, difference: Difference) -> None:
+        """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
+        from osprotocol._engine.worker.mismatches import settle  # as in `start_code`
+
+        self.tasks.spawn(settle(attempt, difference))
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel`` in the background, and record its verdict."""
@@ -371,6 +379,7 @@ class Worker:
     def park_runs(self) -> None:
         """Start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
+        self.running.record_now(self.running.steps)
         for attempt in list(self.attempts.values()):
             attempt.gate.hold("shutdown")
             if attempt.residence.is_idle:

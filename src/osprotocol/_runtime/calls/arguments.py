@@ -92,6 +92,13 @@ class Arguments:
         return "".join(name + value for name, value in sorted(parts.values()))
 
     @property
+    def data(self) -> tuple[Sequence[Any], dict[str, Any]]:
+        """The content of the positional and the keyword arguments, as JSON data."""
+        if self._plain is None:
+            return self.args, {}
+        return list(self._plain.values())[: len(self.args)], {name: self._plain[name] for name in self.kwargs}
+
+    @property
     def is_restated(self) -> bool:
         """Whether release 0.2.0 gave them another digest, which depended on the versions of libraries."""
         return self.content is not None and self.content.is_restated
@@ -170,16 +177,35 @@ class Arguments:
         now = _digests(content) if known else {}
         if not known or len(now) > _PARTS:
             return shown(self.args, self.kwargs)
-        defaults = _defaults(_by_name(self.args, self.kwargs), "")
-        found = [
-            path
-            for path, (name, value) in now.items()
-            if (known[name] != value if name in known else not _is_below(path, defaults))
-        ]
+        found = _changed_paths(known, now, _by_name(self.args, self.kwargs))
         if not found:
             return None
         values = {**shown(self.args, self.kwargs), _COUNT: len(content)}
         return {path: _at(path, values) for path in found}
+
+
+def count_in(recorded: str) -> int | None:
+    """How many arguments a recorded call had; None if its digest has no parts."""
+    count = _known_parts(recorded[WHOLE:]).get(_digests({})[_COUNT][0])
+    return None if count is None else int(count, 16)
+
+
+def is_argument_in(recorded: str, slot: str, value: Any, data: Any) -> bool | None:
+    """Whether the parts of a digest have a value, with this `data`, at an index or keyword; None if they have none."""
+    known, now = _known_parts(recorded[WHOLE:]), _digests({slot: data})
+    del now[_COUNT]
+    if not any(name in known for name, _ in now.values()):
+        return None
+    return len(now) < _PARTS and not _changed_paths(known, now, {slot: value})
+
+
+def _changed_paths(known: dict[str, str], now: dict[str, tuple[str, str]], given: dict[Any, Any]) -> list[str]:
+    defaults = _defaults(given, "")
+    return [
+        path
+        for path, (name, value) in now.items()
+        if (known[name] != value if name in known else not _is_below(path, defaults))
+    ]
 
 
 def _known_parts(text: str) -> dict[str, str]:

@@ -8,7 +8,7 @@ their positions. But if the code repeats such a call, its effect has already hap
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 from itertools import chain
 
 from osprotocol._lifecycle.positions import host_of, is_beside, parts
@@ -20,7 +20,10 @@ from osprotocol._runtime.calls.mismatch import (
     Conflict,
     Difference,
     Match,
+    advice_for,
+    after_crash,
     difference_of,
+    is_still_called,
     misfit,
     uncertain_call_request,
 )
@@ -31,8 +34,8 @@ from osprotocol._values.json import digest as digest_of
 from osprotocol.errors import InvalidValueError
 
 __all__ = [
-    "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "difference_of", "is_edit_of",
-    "is_same_input", "misfit", "uncertain_call_request",
+    "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "advice_for",
+    "after_crash", "difference_of", "is_edit_of", "is_same_input", "misfit", "uncertain_call_request",
 ]  # fmt: skip
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
@@ -46,6 +49,8 @@ class Matcher:
         new_calls: by position, the calls without a record that wait until all records are claimed.
         replaced: positions at which changed code replaced an operation that had started.
         diverged: the `ctx.host` positions whose code has departed from the attempt whose records it may reuse.
+        lent: the records that stand for a changed call, until the code makes the call that they are of.
+        recalled: the positions of the lent records whose own call came later, and found no record of its own.
     """
 
     def __init__(self, caller: Caller) -> None:
@@ -53,11 +58,18 @@ class Matcher:
         self.new_calls: dict[str, OperationCall] = {}
         self.replaced: set[str] = set()
         self.diverged: set[str] = set()
+        self.lent: dict[Hashable, Recorded] = {}
+        self.recalled: tuple[str, ...] = ()
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
         caller, replay = self._caller, self._replay
         recorded = replay.recorded.get(position)
+        if self.lent and (lent := self.lent.get(own := _call_of(call))):
+            if recorded is not None and _call_of(recorded) == own:
+                del self.lent[own]
+            else:
+                self.recalled += (lent.position,)
         if recorded is None:
             if replay.unclaimed or replay.cursor < len(replay.order):
                 self.new_calls[position] = call
@@ -65,15 +77,28 @@ class Matcher:
         replay.unclaimed.pop(position, None)
         if recorded.name == "attention" and recorded.is_attention:
             return None
-        parts = None
-        if recorded.kind == call.kind and recorded.name == call.name and (parts := call.differing(recorded)) is None:
+        parts, is_named = None, recorded.kind == call.kind and (recorded.name == call.name or call.had_name(recorded))
+        if is_named and (parts := call.differing(recorded)) is None:
             if caller.draws is not None:
                 caller.draws.confirm(position, recorded)
             return recorded
-        if recorded.kind == call.kind and call.is_accepted(recorded):
-            return recorded
+        is_edited = not caller.has_written(recorded)
+        if parts is not None and (call.ignores_changes(recorded) or (recorded.is_interrupted and not is_edited)):
+            return self.lend(recorded) if is_edited else recorded
+        is_accepted = recorded.kind == call.kind and call.is_accepted(recorded)
+        if is_accepted and not (position in replay.unused_accepts and is_still_called(recorded, call, caller)):
+            return self.lend(recorded)
+        if recorded.is_interrupted:  # its key follows it to another position
+            has_moved = parts is None and recorded.digest and (not is_edited or caller.may_call(recorded, call))
+            return Conflict(recorded, parts, bool(has_moved) and recorded.name != call.name)
         may_replace = recorded.is_tentative and call.may_replace(recorded) and recorded.code != caller.workflow.code
         return Conflict(recorded, parts, may_replace)
+
+    def lend(self, recorded: Recorded) -> Recorded:
+        """Let a record stand for a changed call, and return it."""
+        if recorded.kind in ("step", "child") and _may_have_effect(recorded):
+            self.lent[_call_of(recorded)] = recorded
+        return recorded
 
     def forget_new_calls(self) -> None:
         """Note that all records are claimed, so that those calls begin."""
@@ -92,7 +117,14 @@ class Matcher:
         if here is not None and here.likeness is Likeness.SAME:
             return here
         moved = _best_match(_equal_records(self._replay.undone, call), call)
-        return moved if moved is not None and moved.likeness >= Likeness.ALIKE else here
+        if moved is not None and moved.likeness >= Likeness.ALIKE:
+            return moved
+        edited = (one for one in self._interrupted(call) if call.differing(one) is None or call.ignores_changes(one))
+        return here or next((Match(one, Likeness.ALIKE) for one in edited), None)
+
+    def _interrupted(self, call: OperationCall) -> list[Recorded]:
+        """Return the interrupted calls of the same step that have lost their position."""
+        return self._replay.undone.interrupted(call.name) if call.kind == "step" else []
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
@@ -121,7 +153,7 @@ class Matcher:
 
         If a different step was called at its position, the two must not share a key.
         """
-        digest = call.digest if recorded is None else recorded.digest
+        digest = call.digest if recorded is None or recorded.is_interrupted else recorded.digest
         if recorded is None and self._replay.undone and (undone := self.find_undone(call)):
             recorded = undone.recorded
             self._replay.undone.remove(recorded)
@@ -161,9 +193,18 @@ class Matcher:
         if (host := host_of(position)) and any(one.failure is None for one in self._replay.reusable.at(position)):
             self.diverged.add(host)
 
-    def suspects(self, call: OperationCall) -> list[Match]:
-        """Return the unclaimed records that a new call may repeat, because a value that we supply has changed."""
+    def suspects(self, position: str, call: OperationCall) -> list[Match]:
+        """Return the records that a new call may repeat, after an edit or because a value of ours has changed."""
         draws, replay = self._caller.draws, self._replay
+        if lent := self.lent.get(_call_of(call)):
+            return [Match(lent, Likeness.CHANGED, "its record was given to a changed call")]
+        if interrupted := self._interrupted(call):
+            return [Match(interrupted[0], Likeness.CHANGED, "that was interrupted, and had other arguments")]
+        if call.step is not None and call.step.options.ignore_changes:
+            here = (one for one in replay.reusable.at(position) if (one.kind, one.name) == (call.kind, call.name))
+            others = filter(_may_have_effect, chain(here, replay.reusable.with_name(call.kind, call.name)))
+            if found := next(filter(call.ignores_changes, others), None):
+                return [Match(found, Likeness.CHANGED, "an argument in its ignore_changes differs")]
         records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
         ends = self._caller.run_id[:_ID_START], self._caller.run_id[-_ID_END:]
         if self._caller.has_read_new_id and any(map(call.mentions, ends)):
@@ -181,10 +222,17 @@ class Matcher:
             InvalidValueError: another call has taken it.
         """
         accepted = self._replay.reusable.take(position, call.kind, call.name, digest)
+        if accepted is None and digest[:WHOLE] == (call.digest or "")[:WHOLE]:  # it was lent
+            known = (one for one in self._replay.recorded.values() if (one.name, one.digest) == (call.name, digest))
+            accepted = next(known, None)
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
         return accepted
+
+
+def _call_of(one: OperationCall | Recorded) -> Hashable:
+    return one.kind, one.name, (one.digest or "")[:WHOLE]
 
 
 def _equal_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
@@ -232,4 +280,5 @@ def is_edit_of(call: OperationCall, recorded: Recorded) -> bool:
         return False
     if call.kind == "step" and (call.digest or "")[:WHOLE] == (recorded.digest or "")[:WHOLE]:
         return False  # an equal call of another task
-    return call.differing(recorded) is None or (recorded.is_tentative and call.may_replace(recorded))
+    is_same = call.differing(recorded) is None or call.ignores_changes(recorded)
+    return is_same or (recorded.is_tentative and call.may_replace(recorded))

@@ -5,15 +5,19 @@ from __future__ import annotations
 import contextvars
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
-from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.state import START_STEP, RunState
 from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, excerpt, named, shown, titled, unpacked
+from osprotocol._runtime.calls.by_name import NAMES, changed_names, mark_in, mark_of, spellings
 from osprotocol._runtime.calls.draws import Draws
 from osprotocol._runtime.calls.identity import Identity, had_iterators
+from osprotocol._runtime.calls.references import names_used
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
 from osprotocol._runtime.calls.scope import Scope, cells_of
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
+from osprotocol._runtime.calls.task_inputs import changed_inputs, input_mark, without_spelling
 from osprotocol._runtime.records import MARK, Recorded, describe
 from osprotocol._runtime.replay import Replay
 from osprotocol._values.identity.copies import Copier
@@ -23,8 +27,8 @@ from osprotocol.workflow import StepDefinition, Workflow, step_definition
 
 __all__ = [
     "BLURRED", "TOPIC", "Arguments", "Caller", "DescribedStep", "Identity", "OperationCall", "Scope",
-    "arguments_digest", "cells_of", "child_digest", "copied", "had_iterators", "has_changed", "old_child_digest",
-    "shown", "titled", "unpacked",
+    "arguments_digest", "cells_of", "changed_inputs", "child_digest", "copied", "had_iterators", "has_changed",
+    "input_mark", "mark_in", "old_child_digest", "shown", "titled", "unpacked", "without_spelling",
 ]  # fmt: skip
 
 CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
@@ -58,11 +62,23 @@ class Caller:
     has_read_new_id: bool = False
     inherited_closure: str | None = None
     _scope: Scope | None = None
+    _names: dict[str, set[str]] | None = None
 
     @property
     def scope(self) -> Scope:
         """What exists outside the run."""
         return self._scope or Scope(self.workflow.function)
+
+    def has_written(self, recorded: Recorded) -> bool:
+        """Return whether this very code has begun an operation. With a `version`, the source has to be the same too."""
+        return recorded.edition in (self.workflow.code, self.workflow._edition)
+
+    def may_call(self, recorded: Recorded, besides: OperationCall) -> bool:
+        """Return whether the code still refers to the step or workflow of a record, other than inside a new step."""
+        self._names = self._names or {}
+        if besides.name not in self._names:
+            self._names[besides.name] = names_used(self.workflow.function, self.scope, besides.name)
+        return (recorded.name or "").removeprefix(START_STEP) in self._names[besides.name]
 
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
         """Return the identity of a step's call, from its function and its live arguments."""
@@ -110,6 +126,27 @@ class OperationCall:
         """Return the arguments that differ from the recorded ones; None if none does."""
         return None
 
+    @property
+    def step(self) -> StepDefinition | None:
+        """The step that it executes, directly or as a task."""
+        return None
+
+    def changed(self, recorded: Recorded) -> set[str] | None:
+        """Return the parameters whose arguments differ; None unless the record proves the others equal."""
+        return None
+
+    def ignores_changes(self, recorded: Recorded) -> bool:
+        """Return whether a record differs only in arguments that `ignore_changes` names."""
+        step = self.step
+        if step is None or not step.options.ignore_changes or recorded.is_tentative:
+            return False
+        names = self.changed(recorded)
+        return bool(names) and all(step.parameters.covers(step.options.ignore_changes, one) for one in names or ())
+
+    def had_name(self, recorded: Recorded) -> bool:
+        """Return whether a record with another name is one of the same step."""
+        return False
+
     def can_reuse(self, offered: Recorded) -> bool:
         """Return whether a reusable record is the outcome of this call."""
         return self.differing(offered) is None
@@ -149,26 +186,47 @@ class DescribedStep(OperationCall):
     Attributes:
         copies: of its arguments, if they contain more than numbers and strings.
         identity: once `identify` was called, and until the step executes.
+        names: the mark that names its arguments in its records.
     """
 
-    __slots__ = ("arguments", "caller", "copies", "definition", "identity", "position")
+    __slots__ = ("arguments", "caller", "copies", "definition", "identity", "names", "position")
 
     def __init__(self, caller: Caller, position: str, definition: StepDefinition, arguments: Arguments) -> None:
         self.kind, self.name, self.digest = "step", definition.options.name, arguments.digest
         self.caller, self.position, self.definition, self.arguments = caller, position, definition, arguments
         self.copies: CallArguments | None = None
         self.identity: Identity | None = None
+        self.names = ""
 
     def complete(self) -> None:
         """Give a call that is not replayed the digest for its records, and copy its arguments."""
         arguments, origin = self.arguments, self.definition.origin
+        count, positional = len(arguments.args), self.definition.parameters.positional
         if arguments.content is None and origin and not self.caller.own_variables():
-            parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
+            parts = arguments.parts() if count > 1 else ""  # as `Identity` would, with fewer calls
             self.digest = f"{arguments.digest}{parts}{MARK}{origin}"
         else:
             self.digest = self.identify().digest
-        if arguments.content is not None:
+        if count == 1 and positional and not arguments.kwargs:
+            self.names = NAMES + positional[0]  # as `mark_of` would
+        elif count or arguments.kwargs:
+            self.names = mark_of(arguments, self.definition.parameters, self.digest)
+        if arguments.content is not None and self.copies is None:
             self.copies = copied(arguments.args, arguments.kwargs)
+
+    def respell(self) -> None:
+        """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""
+        arguments, parameters, replay = self.arguments, self.definition.parameters, self.caller.replay
+        for name in dict.fromkeys((self.name, getattr(self.definition.function, "__name__", ""))):
+            pools = [one for one in (replay.reusable, replay.undone) if any(one.with_name("step", name))]
+            others = spellings(parameters, parameters.bind(arguments.args, arguments.kwargs))
+            for one in chain((arguments,), others) if pools else ():
+                found = next(chain(*(pool.with_arguments(name, one.digest) for pool in pools)), None)
+                if found is not None and (name == self.name or self.had_name(found)) and self.differing(found) is None:
+                    if one is not arguments:
+                        self.copies, self.identity = copied(arguments.args, arguments.kwargs), None
+                    self.name, self.arguments = name, one
+                    return
 
     @property
     def original_arguments(self) -> CallArguments:
@@ -197,10 +255,23 @@ class DescribedStep(OperationCall):
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = self.arguments.differing(recorded.digest)
         if parts is not None:
-            return named(self.definition.function, parts)
+            return None if self.changed(recorded) == set() else named(self.definition.function, parts)
         caller = self.caller
         is_inherited = caller.has_read_new_id and recorded.code is None and not caller.replay.has_old_claim
         return {"closure": caller.run_id} if is_inherited and self._holds(caller.run_id) else None
+
+    @property
+    def step(self) -> StepDefinition:
+        return self.definition
+
+    def changed(self, recorded: Recorded) -> set[str] | None:
+        definition = self.definition
+        return changed_names(self.arguments, definition.parameters, recorded, definition.options.ignore_changes)
+
+    def had_name(self, recorded: Recorded) -> bool:
+        """A function was deployed under a new name before its step was given the old one."""
+        is_own = recorded.name == getattr(self.definition.function, "__name__", None)
+        return is_own and not self.caller.may_call(recorded, self)
 
     def mentions(self, text: str) -> bool:
         return super().mentions(text) or self._holds(text) or text in repr(self.identify().surroundings.attributes)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
+from osprotocol._lifecycle.positions import is_position
+from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import Caller, OperationCall
+from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, lines_for
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.failures import text_of
+from osprotocol._runtime.interruptions import CRASH
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
@@ -20,6 +24,10 @@ INPUT = "input"
 SHOWN_CHARACTERS = 2_000
 NEW_ID = "ctx.id is new in each retry and fork, so use ctx.root_id for what has to stay the same"
 _PROBLEMS = 5
+_EFFECTS = {
+    INPUT: "to continue without these fields",
+    CRASH: "if the edit has neither moved nor replaced the step that comes next",
+}
 
 
 class Conflict(NamedTuple):
@@ -42,6 +50,7 @@ class Difference(NamedTuple):
         accept: the name and digest under which the record would match the call; None if it never can.
         may_replace: this code may replace the record as soon as no worker has the code that wrote it.
         is_same_code: this code also wrote the record.
+        edit: how the call has changed, if its record can stand for it.
     """
 
     key: str
@@ -52,6 +61,7 @@ class Difference(NamedTuple):
     accept: tuple[str, str | None] | None = None
     may_replace: bool = False
     is_same_code: bool = False
+    edit: Edit | None = None
 
     @property
     def prompt(self) -> str:
@@ -63,9 +73,8 @@ class Difference(NamedTuple):
                 "or use ctx.now(), ctx.uuid() or ctx.random()"
             )
         if self.accept is not None:
-            effect = "continue without these fields" if self.key == INPUT else "use the recorded result"
-            advice += f"; or answer 'accept' to {effect}"
-        return f"{self.text}. Nothing new was executed. {advice}."
+            advice += f"; or answer 'accept' {_EFFECTS.get(self.accept[0], 'to use the recorded result')}"
+        return ". ".join([self.text, "Nothing new was executed", advice, *advice_for((self,))]) + "."
 
     @property
     def payload(self) -> dict[str, Any]:
@@ -73,7 +82,16 @@ class Difference(NamedTuple):
         payload = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
         if self.accept is not None:
             payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
+            if self.edit is not None:
+                payload["edit"] = [self.edit.old, self.edit.new, *sorted(self.edit.names)]
         return payload
+
+
+def advice_for(differences: Iterable[Difference]) -> list[str]:
+    """Return what to change in the code, so that the runs with these differences continue."""
+    edited = [one for one in differences if not one.is_same_code and is_position(one.key)]
+    edits = [one.edit for one in edited if one.edit is not None and one.edit.decorator]
+    return [*lines_for(edits), *[PATCH_ADVICE] * (len(edits) < len(edited))]
 
 
 def difference_of(
@@ -83,8 +101,11 @@ def difference_of(
     position, (recorded, parts, may_replace) = conflict.recorded.position, conflict
     in_journal, in_code = recorded.description, asked.description
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
+    changed = asked.changed(recorded) if recorded.kind == asked.kind and recorded.digest else None
     if parts is not None and in_journal == in_code:
-        in_code = f"{in_code} with other arguments ({', '.join(parts)})"
+        paths = [path for path in parts if changed is None or _parameter_of(path) in changed]
+        paths += sorted((changed or set()) - set(map(_parameter_of, paths)))
+        in_code = f"{in_code} with other arguments ({', '.join(paths or parts)})"
         text = f"At position {position}, the code has {in_code} than the journal"
     if parts is not None and caller.has_read_new_id:
         text = f"{text}. {NEW_ID}"
@@ -92,9 +113,36 @@ def difference_of(
     values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
         values["result"] = preview(recorded.completed.value)[0]
-    accept = (asked.name, asked.digest) if _can_substitute(recorded, asked, load_large) else None
-    is_same_code = recorded.code == caller.workflow.code
-    return Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code)
+    accept, edit, step = None, None, asked.step
+    if _can_substitute(recorded, asked, load_large) and not is_still_called(recorded, asked, caller):
+        accept, differing = (asked.name, asked.digest), parts or asked.differing(recorded) or ()
+        names = frozenset(differing and (changed or map(_parameter_of, differing)))
+        edit = Edit(recorded.name or "", asked.name, names) if asked.kind != "request" else None
+        if edit is not None and step is not None and (changed or not differing):
+            decorator = "step" if step.is_task_kept is None else "task"
+            old, new = (name.removeprefix(START_STEP) for name in edit[:2])
+            edit = Edit(old, new, names, decorator, step.options.ignore_changes)
+    is_same_code = caller.has_written(recorded)
+    return Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
+
+
+def _parameter_of(path: str) -> str:
+    return path.partition(".")[0].partition("[")[0]
+
+
+def is_still_called(recorded: Recorded, asked: OperationCall, caller: Caller) -> bool:
+    """Return whether a record is that of another step or workflow, which the code may call later."""
+    return recorded.kind != "request" and recorded.name != asked.name and caller.may_call(recorded, asked)
+
+
+def after_crash(position: str, asked: OperationCall, caller: Caller) -> Difference:
+    """Describe the first call of changed code where a dead worker may have begun a step."""
+    text = (
+        f"At position {position}, a worker with other code was lost while it may have been executing a step. "
+        f"The code now has {asked.description} there, so that step could run again with another idempotency key"
+    )
+    accept = CRASH, caller.workflow._edition
+    return Difference(position, "a step that may have begun", asked.description, text, {"interrupted": True}, accept)
 
 
 def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callable[[str], str]) -> bool:
@@ -102,7 +150,7 @@ def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callab
     if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
         return False
     if recorded.completed is None or recorded.completed.type == "step.failed":
-        return recorded.completed is not None or recorded.kind == "child"
+        return recorded.completed is not None or recorded.kind == "child" or recorded.is_interrupted
     outcome = recorded.completed.value or "null"
     outcome = load_large(outcome) if needs_loading(outcome) else outcome
     try:

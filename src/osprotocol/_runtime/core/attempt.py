@@ -37,12 +37,14 @@ from osprotocol._runtime.core.pools.threads import StepThreads
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.records import Previous
-from osprotocol._runtime.replay import CANCEL, CLEANUP, Replay
+from osprotocol._runtime.interruptions import Crash
+from osprotocol._runtime.records import Previous, Recorded
+from osprotocol._runtime.replay import CANCEL, CLEANUP, OLD_CODE, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.interface import Liveness
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
+from osprotocol._values.json import decode
 from osprotocol.errors import WrongTaskError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import StepDefinition, Workflow
@@ -73,6 +75,9 @@ class Host(Owner, Protocol):
 
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unwind the code of an attempt, and end the attempt with an error."""
+
+    def diagnose(self, attempt: Attempt, difference: Difference) -> None:
+        """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call `before_cancel`, and apply its verdict to the run."""
@@ -107,14 +112,17 @@ class Attempt:
 
     Attributes:
         intercept: for `testing.verify`: returns the definition to execute for a step.
+        assumed: the patches that a rehearsal takes without a record.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
+    assumed: frozenset[str] = frozenset()
+    _claim: ClassVar[type[Claim]] = Claim
     _buffer: ClassVar[type[WriteBuffer]] = WriteBuffer
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: Replay) -> None:
         self.worker, self.replay = worker, replay
-        self.claim = Claim(worker, workflow, state)
+        self.claim = self._claim(worker, workflow, state)
         self.scheduler = Scheduler(self.claim, self.pump)
         self.gate = Gate(self.scheduler, replay)
         self.out = self._buffer(self.scheduler, replay)
@@ -146,8 +154,11 @@ class Attempt:
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Start the workflow's code."""
-        if self.replay.recorded:
-            self.replay.expect(open_records(self.replay, self.claim.workflow.code))
+        replay, workflow = self.replay, self.claim.workflow
+        if replay.interrupted and not workflow._is_task:
+            replay.admit_interrupted((workflow.code, workflow._edition))
+        if replay.recorded:
+            replay.expect(open_records(replay, workflow.code, workflow._edition))
         self.spawn(code, "", None, None)
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
@@ -331,6 +342,9 @@ class Attempt:
                     self.stop_if_unclaimed("it is waiting for something else")
 
     def _deliver_cancel(self, *, live: bool) -> None:
+        if live:
+            self.worker.running.record_now(self.worker.running.of(self.claim.key) if self.scheduler.busy else ())
+            self.replay.note_outcome(CANCEL)
         if self.cancellation.deliver(live=live):
             self.diagnostics.unawaited.clear()  # the cancel may keep the code from ever awaiting them
 
@@ -352,7 +366,29 @@ class Attempt:
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""
         self.gate.hold("mismatch")
-        stop_for(self.out, self.residence, self.replay, difference)
+        if self.replay.declined or difference.edit is not None:
+            self.residence.leave(None)
+            self.worker.diagnose(self, difference)
+        else:
+            stop_for(self.out, self.residence, self.replay, difference)
+
+    def may_replace(self, recorded: Recorded) -> bool:
+        """Return whether neither another worker's code nor a patch that is still in doubt may claim a record."""
+        replay = self.replay
+        is_settled = all((at, OLD_CODE + name) in replay.patches for name, at in replay.declined.items())
+        return is_settled and recorded.code not in self.codes_elsewhere() - {self.claim.workflow.code}
+
+    def passes_over(self, difference: Difference) -> bool:
+        """Return whether a person has accepted the same edit of this code at every position."""
+        edit, accepts = difference.edit, self.replay.unused_accepts.values()
+        rules = (decode(one.value).get("edit") for one in accepts if one.digest == self.claim.workflow._edition)
+        return edit is not None and any(one[:2] == [*edit[:2]] and edit.names <= {*one[2:]} for one in rules if one)
+
+    def crashes_at(self, position: str) -> list[Crash]:
+        """Return the crashes in which other code may have begun a step at a position, and left no record."""
+        workflow = self.claim.workflow
+        found = [one for one in self.replay.crashes if one.editions.isdisjoint((workflow.code, workflow._edition))]
+        return [] if not found or workflow._is_task or self.replay.has_passed(position) else found
 
     def stop_if_unclaimed(self, how: str) -> bool:
         """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""

@@ -144,6 +144,8 @@ class Journal:
         scheduler, gate = self._scheduler, self._gate
         is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not gate.holds or gate.lets_finish)
         number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
+        if self.replay.crashes:
+            self.replay.note_outcome(entry.position)
         if not is_next:
             scheduler.queue(wait := Wait(), None)
             assert entry.position is not None
@@ -155,6 +157,8 @@ class Journal:
         """Record an external outcome, and queue it. Effects wait for the record only if its order could vary."""
         if entry is not None:
             self.record(entry, critical=len(self._scheduler.branches) > 1)
+            if self.replay.crashes:
+                self.replay.note_outcome(entry.position)
         self._scheduler.queue(wait, value)
         self.has_new_outcome = True
 

@@ -14,7 +14,15 @@ from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import is_same_input
-from osprotocol._runtime.calls.describe import Arguments, OperationCall, child_digest, old_child_digest
+from osprotocol._runtime.calls.describe import (
+    Arguments,
+    OperationCall,
+    changed_inputs,
+    child_digest,
+    input_mark,
+    old_child_digest,
+    without_spelling,
+)
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
@@ -49,19 +57,37 @@ from osprotocol.errors import (
     RecordedTraceback,
 )
 from osprotocol.protocol.run import refuse_connection
-from osprotocol.workflow import Workflow
+from osprotocol.workflow import StepDefinition, Workflow
 
 
 class RunCall(OperationCall):
     """A call that starts a run of a workflow with the input `data`."""
 
-    __slots__ = ("attempt", "data", "draws", "position", "workflow")
+    __slots__ = ("attempt", "data", "draws", "names", "position", "workflow")
     draws: str
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
         super().__init__("child", workflow.name, child_digest(workflow, data))
         self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
+        self.names: str | None = None
         attempt.out.require_format_of(data)
+
+    @property
+    def marked_digest(self) -> str:
+        """Its digest, followed by those of a task's arguments."""
+        if self.names is None:
+            self.names = input_mark(self.workflow, self.data) if self.workflow._is_task else ""
+        return f"{self.digest}{self.names}"
+
+    @property
+    def step(self) -> StepDefinition | None:
+        return self.workflow._step
+
+    def changed(self, recorded: Recorded) -> set[str] | None:
+        if not self.workflow._is_task:
+            return None
+        stored = _stored_input(self.attempt, recorded)
+        return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
 
     def has_unstable_digest(self) -> bool:
         return Arguments(*self.workflow.parameters.load(self.data)).is_restated
@@ -113,7 +139,12 @@ class _ChildCall(RunCall):
 
     def entry(self, type: str, value: str) -> c.Entry:
         return c.Entry(
-            type, self.position, self.name, f"{self.digest}{LOST * self.branch.is_beaten}{self.draws}", None, value
+            type,
+            self.position,
+            self.name,
+            f"{self.marked_digest}{LOST * self.branch.is_beaten}{self.draws}",
+            None,
+            value,
         )
 
     def ended(self, changes: Mapping[int, Change]) -> None:
@@ -187,8 +218,14 @@ class _ChildCall(RunCall):
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
     """Return whether the run that a record names has this input."""
-    stored = None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
+    stored = _stored_input(attempt, recorded)
+    if stored is not None and workflow._is_task:
+        stored, data = (without_spelling(stored[0]).decode(), stored[1]), without_spelling(data)
     return is_same_input(recorded, stored, workflow, data)
+
+
+def _stored_input(attempt: Attempt, recorded: Recorded) -> tuple[str, str] | None:
+    return None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
 
 
 def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
@@ -223,7 +260,7 @@ async def run_child(
         return _outcome(child, reusable.completed.value, reusable)
     if recorded is None and reusable is None:  # a child run that an earlier release started is not checked again
         workflow.output.check()
-        if attempt.replay.retry_event:
+        if attempt.replay.retry_event or attempt.matcher.lent:
             outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
             if chosen := await ask_before_start(attempt, branch, child, workflow.output, outcome_with):
                 return _outcome(child, chosen.value, None)

@@ -1,4 +1,4 @@
-"""Asks a person before a retry may repeat a completed call, because a value that we supply has changed."""
+"""Asks a person before a call is executed that may repeat a recorded one."""
 
 from __future__ import annotations
 
@@ -22,7 +22,11 @@ _ROUNDS = 25
 async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> Match | None:
     """Return the unclaimed record that a new call may repeat although their arguments differ."""
     count, reusable = None, attempt.replay.reusable
-    while (found := attempt.matcher.suspects(call)) and branch.group is not None and count != len(reusable):
+    while (
+        (found := attempt.matcher.suspects(branch.position, call))
+        and branch.group is not None
+        and count != len(reusable)
+    ):
         count = len(reusable)
         await _let_others_claim(attempt, branch)
     if not found and attempt.caller.has_read_new_id and any(reusable.with_name(call.kind, call.name)):
@@ -48,7 +52,7 @@ async def ask_before_start(
     position = branch.position
     known = attempt.replay.recorded.get(position)
     is_asked = known is not None and known.is_attention
-    doubt = await find_doubt(attempt, branch, call) if attempt.replay.reusable else None
+    doubt = await find_doubt(attempt, branch, call) if attempt.replay.reusable or attempt.matcher.lent else None
     if doubt is None and not is_asked:
         return None
     await attempt.pass_boundary(branch, durable=False)

@@ -8,15 +8,16 @@ from functools import partial
 from typing import TypeVar
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.positions import host_of
-from osprotocol._runtime.calls.compare import Conflict, difference_of, misfit
+from osprotocol._runtime.calls.compare import Conflict, after_crash, difference_of, misfit
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.lookups import fetch_now, fetched
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import ACCEPTED
 from osprotocol._runtime.signals import BranchStopped, Unwind
 
 T = TypeVar("T")
@@ -29,13 +30,24 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     Raises:
         Unwind: the record is of another call; the run is stopped before any further effect.
     """
-    found = attempt.matcher.compare(position, call)
+    matcher, replay = attempt.matcher, attempt.replay
+    found = matcher.compare(position, call)
+    if found is None and replay.crashes and not all(one.is_patched(position) for one in attempt.crashes_at(position)):
+        attempt.stop_for_mismatch(after_crash(position, call, attempt.caller))
+        raise Unwind
     if not isinstance(found, Conflict):
         return found
-    if found.may_replace and found.recorded.code not in attempt.codes_elsewhere():
-        attempt.matcher.replace(position)
+    recorded = found.recorded
+    if found.may_replace and attempt.may_replace(recorded):
+        if recorded.is_interrupted:
+            attempt.out.require_format(SAFE_RECOVERY)
+        matcher.replace(position)
         return None
-    attempt.stop_for_mismatch(difference_of(found, call, attempt.caller, partial(fetch_now, attempt)))
+    difference = difference_of(found, call, attempt.caller, partial(fetch_now, attempt))
+    if attempt.passes_over(difference):
+        attempt.journal.record(c.Entry(ACCEPTED, position, call.name, call.digest))
+        return matcher.lend(recorded)
+    attempt.stop_for_mismatch(difference)
     raise Unwind
 
 

@@ -8,11 +8,12 @@ from types import CodeType
 from typing import NoReturn, TypeAlias
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.cleanup import frames_of_branch
-from osprotocol._runtime.replay import PATCH
+from osprotocol._runtime.replay import OLD_CODE, PATCH
 from osprotocol._runtime.signals import Unwind
 
 _Line: TypeAlias = tuple[CodeType, int]
@@ -39,11 +40,17 @@ class Patch:
         """
         replay, position, line = attempt.replay, f"{branch.prefix}{branch.count + 1}", _calling_line()
         is_recorded = (position, self._name) in replay.patches
-        answer = is_recorded or not replay.has_passed(position)
+        if replay.crashes and not is_recorded and attempt.crashes_at(position):
+            attempt.out.require_format(SAFE_RECOVERY)
+            attempt.journal.take_patch(position, OLD_CODE + self._name)
+        is_old = (position, OLD_CODE + self._name) in replay.patches or replay.has_passed(position)
+        answer = is_recorded or not is_old or self._name in attempt.assumed
+        if not answer:
+            replay.declined.setdefault(self._name, position)
         first, declined = self._first or line, (position, f"osprotocol declined {self._name}")
         if line[0] is first[0] and line[1] <= first[1]:
             self._first = line
-            if answer and not is_recorded and self._may_have_passed_before_retry(attempt):
+            if answer and not (is_recorded or is_old) and self._may_have_passed_before_retry(attempt):
                 attempt.journal.take_patch(*declined)
                 answer = False
             for prefix in (branch.prefix, None):
@@ -58,8 +65,7 @@ class Patch:
             return False
         if answer and not is_recorded:
             replay.note_patch(position, self._name)
-            entry = c.Entry(PATCH, position, self._name)
-            attempt.journal.record(entry, critical=False)  # lost only with all later records
+            attempt.journal.record(c.Entry(PATCH, position, self._name))
         return answer
 
     def _may_have_passed_before_retry(self, attempt: Attempt) -> bool:

@@ -44,9 +44,15 @@ class _StartCall(RunCall):
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
             return None
-        if (recorded.digest or "").rpartition(_KEY_MARK)[2] != self.key_digest:
+        if not self._has_key_of(recorded):
             return {"key": self.workflow.run_options.idempotency_key}
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
+
+    def changed(self, recorded: Recorded) -> set[str] | None:
+        return super().changed(recorded) if self._has_key_of(recorded) else None
+
+    def _has_key_of(self, recorded: Recorded) -> bool:
+        return (recorded.digest or "").rpartition(_KEY_MARK)[2] == self.key_digest
 
     def load(self, outcome: str) -> object:
         if not isinstance(run_id := decode(outcome), str):
@@ -54,7 +60,7 @@ class _StartCall(RunCall):
         return run_id
 
     def entry(self, type: str, value: Any) -> c.Entry:
-        return c.Entry(type, self.position, self.name, f"{self.digest}{self.draws}", None, encode(value))
+        return c.Entry(type, self.position, self.name, f"{self.marked_digest}{self.draws}", None, encode(value))
 
     def result_of(self, outcome: Event | c.Entry) -> str:
         """Return the id in the record of its outcome, or raise its error."""
@@ -85,7 +91,7 @@ async def start_run(
         return call.result_of(recorded.completed)
     if recorded is None:
         workflow.output.check()
-        if attempt.replay.retry_event and (
+        if (attempt.replay.retry_event or attempt.matcher.lent) and (
             chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
             return call.result_of(chosen)

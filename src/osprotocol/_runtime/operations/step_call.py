@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.calls.describe import Arguments, DescribedStep, titled
+from osprotocol._runtime.calls.describe import Arguments, DescribedStep, mark_in, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.marks import LOST
@@ -34,8 +34,9 @@ class StepCall(DescribedStep):
         self.bookmarks: Bookmarks | None = None
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        marks = self.branch.marks
-        digest = "".join([self.digest or "", *(mark() for mark in marks)]) if marks else self.digest
+        digest = f"{self.digest}{self.names}"
+        for mark in self.branch.marks:
+            digest += mark()
         if self.branch.group is not None and self.branch.is_beaten:
             digest = f"{digest}{LOST}"
         if self.caller.draws is not None:
@@ -47,7 +48,10 @@ class StepCall(DescribedStep):
         attempt, definition = self.attempt, self.definition
         if recorded is not None or attempt.replay.undone or attempt.replay.displaced:
             root = attempt.claim.state.root_of_steps
-            key, self.digest = attempt.matcher.take_key(self, recorded, root)
+            key, digest = attempt.matcher.take_key(self, recorded, root)
+            if recorded is not None and digest != self.digest:
+                self.names = mark_in(recorded)
+            self.digest = digest
             self.key = None if key == f"{root}:{self.position}" else key
         if definition.title is not None:
             recorded_title = None if recorded is None else recorded.last.title

@@ -58,6 +58,7 @@ from osprotocol.errors import (
     TerminalError,
     WorkflowDefinitionError,
 )
+from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.retry import RetryLater
 from osprotocol.workflow import running, step_definition
 
@@ -78,7 +79,7 @@ async def execute_step(
     else:
         call = StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
     arguments, definition, replay = call.arguments, call.definition, attempt.replay
-    recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
+    recorded = check_recorded(attempt, call.position, call) if replay.recorded or replay.crashes else None
     if recorded is not None and replay.reusable.by_id:
         attempt.matcher.note_divergence(call.position)
     if recorded is not None and recorded.completed is not None:
@@ -91,8 +92,10 @@ async def execute_step(
         if not attempt.journal.replayed(branch, call.position):
             await attempt.scheduler.outcome(branch, call.position)
         return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
+    if recorded is None and (replay.reusable.by_id or replay.undone.by_id):
+        call.respell()
     call.complete()
-    if recorded is None and call.identity is not None and call.identity.is_restated:
+    if (recorded is None or recorded.is_interrupted) and call.identity is not None and call.identity.is_restated:
         attempt.out.require_format(STABLE_REPLAY)
     uncertain = None
     if recorded is None and replay.reusable.by_id:
@@ -106,8 +109,9 @@ async def execute_step(
                 return _replayed(call, recorded.completed)
         elif uncertain is None:
             attempt.matcher.note_divergence(call.position)
-            if attempt.matcher.find_undone(call) is None:
-                uncertain = await find_doubt(attempt, branch, call)
+    may_repeat = replay.reusable.by_id or replay.undone.by_id or (replay.recorded and attempt.matcher.lent)
+    if may_repeat and recorded is None and uncertain is None and attempt.matcher.find_undone(call) is None:
+        uncertain = await find_doubt(attempt, branch, call)
     if recorded is not None or replay.undone.by_id or replay.displaced or definition.title is not None:
         call.label(recorded)
     if recorded is not None or uncertain is not None:
@@ -147,7 +151,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     """
     attempt, branch, position = call.attempt, call.branch, call.position
     begun = None if recorded is None else recorded.begun
-    if (begun is None or begun.type == POSTPONED) and uncertain is None:
+    if (begun is None or begun.type in (POSTPONED, STEPS_RUNNING)) and uncertain is None:
         return None
     if begun is not None and begun.type == "step.retrying":
         data = decode(begun.value)
@@ -321,7 +325,7 @@ async def _try(
     if definition.options.retry is not None and call.copies is not None:
         args, kwargs = copied(args, kwargs)
     steps, ref, given = attempt.worker.running, (call.name, call.position), (definition.function, args, kwargs)
-    current = RunningStep(steps, attempt.journal, ref, call.key, number, started_at, call.title, given, slots)
+    current = RunningStep(steps, attempt.journal, ref, number, started_at, call, given, slots)
     timeout, task = definition.options.timeout, branch.task
     timer = None if timeout is None else _TryTimer(current, branch, timeout.ms, attempt.worker.stall)
     attempt.begin_step(branch, current)
@@ -361,6 +365,8 @@ async def _try(
     except Exception:
         if branch.is_withdrawn and not attempt.cancellation.is_delivered:
             raise Withdrawn from None
+        if is_worker_stopping(attempt):
+            steps.record_now((current,))
         raise
     finally:
         if timer is not None:

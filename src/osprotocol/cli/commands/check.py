@@ -84,11 +84,14 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
 
 
 def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None:
+    from osprotocol._runtime.calls.compare import advice_for
+
     stopped = [one for one in runs if one.problem is not None]
     replacing = sum(one.replaces_request for one in runs if one.problem is None)
     if session.json:
         totals = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": replacing}
-        write(to_json({**totals, "stop": [_problem_to_wire(one) for one in stopped]}))
+        problems = [{**_problem_to_wire(one), "advice": advice_for(one.differences)} for one in stopped]
+        write(to_json({**totals, "stop": problems}))
         return
     line = f"{clean(name)}: {len(runs) - len(stopped)} of {len(runs)} runs would continue"
     write(line + (f", {replacing} of them after a new question" if replacing else ""))
@@ -102,6 +105,8 @@ def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None
         write(f"    {', '.join(ids[:_MAX_LISTED_RUNS])}{more}")
     if len(by_frequency) > _MAX_LISTED_PROBLEMS:
         write(f"  and {len(by_frequency) - _MAX_LISTED_PROBLEMS} more reasons; --json lists all")
+    for advice in advice_for(difference for one in stopped for difference in one.differences):
+        write(f"  {clean(advice)}.")
 
 
 def _problem_to_wire(one: ReplayResult) -> dict[str, Any]:

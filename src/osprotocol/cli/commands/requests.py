@@ -161,7 +161,7 @@ async def respond(
     by: By = None,
     seen: Seen = None,
     alike: Annotated[
-        bool, typer.Option("--alike", help="Also answer all other runs of the workflow with the same mismatch.")
+        bool, typer.Option("--alike", help="Answer for the same edit at every position of all stopped runs.")
     ] = False,
 ) -> None:
     """Answer an input or attention request.
@@ -174,6 +174,8 @@ async def respond(
         target = found or only_open(execution, ("input", "attention"), value)
         answer = await _read_answer(session, target, value)
         others = await _with_same_mismatch(client, target) if alike else []
+        if alike and answer in ("accept", {"action": "accept"}):
+            answer = {"action": "accept", "alike": True}
         await _write_receipt(session, client, await execution.respond(answer, request_id=target.id, by=by, seen=seen))
         for other in others:
             with suppress(RequestClosedError):  # another person answered it in the meantime
@@ -192,6 +194,10 @@ def _mismatch_of(request: Request) -> tuple[object, ...] | None:
     details = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
     if details.get("reason") != "mismatch":
         return None
+    if "edit" in details:
+        return request.workflow, details["edit"]
+    if details.get("accept", {}).get("name", "").startswith("osprotocol "):  # it is not about one call
+        return request.workflow, details.get("recorded"), details.get("asked")
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
 

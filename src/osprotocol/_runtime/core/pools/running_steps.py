@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from decimal import Decimal
-from typing import Any
+from typing import Any, Protocol
 from weakref import WeakKeyDictionary
 
 from osprotocol import _compat
@@ -22,6 +22,7 @@ from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.map_progress import Progress
 from osprotocol._runtime.core.pools.parts import LiveParts, StepParts
 from osprotocol._runtime.core.pools.slots import Slots
+from osprotocol._runtime.interruptions import RunningCall, digest_for
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation, Transaction
@@ -50,6 +51,15 @@ _UNRECORDED = Progress(-1)
 _creating_parts = threading.Lock()
 
 
+class Described(Protocol):
+    """The call that a running step executes."""
+
+    key: str | None
+    title: str | None
+
+    def entry(self, type: str) -> c.Entry: ...
+
+
 class RunningStep(CurrentStep):
     """One executing try of a step: what `current_step()` returns.
 
@@ -72,17 +82,16 @@ class RunningStep(CurrentStep):
         steps: RunningSteps,
         journal: Journal,
         ref: StepRef,
-        key: str | None,
         attempt: int,
         started_at: int,
-        title: str | None,
+        described: Described,
         call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]],
         slots: Slots | None,
     ) -> None:
         self._steps, self.journal, self.run = steps, journal, journal.claim
         self.name, self.position = self.ref = ref
-        self.title, self.call, self.slots = title, call, slots
-        self._key = key
+        self.title, self.call, self.slots = described.title, call, slots
+        self._described, self._key = described, described.key
         self._find_key: Callable[[], str] | None = None
         self.attempt = attempt
         self.started_at = started_at
@@ -222,6 +231,11 @@ class RunningStep(CurrentStep):
         """Tell readers that this step repeats an earlier one of its name. To them, that one has a try without parts."""
         self._steps.parts.end(StepParts(self.journal, self.name, position, _LAST_TRY))
 
+    def describe(self) -> RunningCall:
+        """Return what lets changed code recognize the call if it is interrupted."""
+        digest = self._described.entry(STEPS_RUNNING).digest
+        return RunningCall(self.position, self.name, digest, self._key, self.run.workflow._edition)
+
     @property
     def facts(self) -> dict[str, Any]:
         """Its entry in the journal's event of running steps."""
@@ -266,6 +280,16 @@ class RunningSteps:
         """Return the running steps of a run."""
         return [step for step in self.steps if step.run.key == run and not step.run.is_over]
 
+    def record_now(self, steps: Iterable[RunningStep]) -> None:
+        """Record the steps of workflows that may be cut off, unless the journal has them."""
+        by_run: dict[Claim, list[RunningStep]] = {}
+        for step in steps:
+            if step.recorded_progress is _UNRECORDED and not (step.run.is_over or step.run.workflow._is_task):
+                by_run.setdefault(step.run, []).append(step)
+        for own in by_run.values():
+            for first in range(0, len(own), _STEPS_PER_EVENT):
+                own[0].journal.out.send(_report(own[first : first + _STEPS_PER_EVENT]))
+
     def _record_long_steps(self) -> None:
         """Record the long-running steps and their progress, in one commit for all runs."""
         self._timer = None
@@ -286,16 +310,20 @@ class RunningSteps:
                 continue
             self._recorded_at[run] = now
             with self._errors.guard(f"cannot record the running steps of run {run.id}"):
-                facts = []
-                for step in steps[:_STEPS_PER_EVENT]:
-                    step.recorded_progress = step.progress
-                    facts.append(step.facts)
-                entry = c.Entry(STEPS_RUNNING, value=encode({"steps": facts}))
-                commands.append((run.key, c.Record(run.epoch, (entry,), steps[0].journal.out.retrying)))
+                commands.append((run.key, _report(steps[:_STEPS_PER_EVENT])))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
         if self.steps:
             self._timer = asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, self._record_long_steps)
+
+
+def _report(steps: list[RunningStep]) -> c.Record:
+    """Return the command that records running steps of one run."""
+    digest = digest_for(step.describe() for step in steps if step.recorded_progress is _UNRECORDED)
+    for step in steps:
+        step.recorded_progress = step.progress
+    entry = c.Entry(STEPS_RUNNING, digest=digest, value=encode({"steps": [step.facts for step in steps]}))
+    return c.Record(steps[0].run.epoch, (entry,), steps[0].journal.out.retrying)
 
 
 def _record(transaction: Transaction, commands: list[tuple[int, c.Record]]) -> None:

@@ -35,7 +35,7 @@ from osprotocol.server.state import ScopedState
 _SKIP_SCHEMA: dict[str, Any] = {"title": "Result of the step"}
 _BLANKS = " \t\n"
 _MAX_TITLE_CHARACTERS = 200
-_INTERNAL_FIELDS = ("reason", "key", "tried", "triedCodes", "accept")
+_INTERNAL_FIELDS = ("reason", "key", "tried", "triedCodes", "accept", "edit", "interrupted")
 """Payload fields of an attention request that only the engine needs; they are not shown."""
 
 

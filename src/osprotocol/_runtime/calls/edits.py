@@ -1,0 +1,42 @@
+"""What a deploy did to a call, and the line of code with which its runs continue."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+PATCH_ADVICE = 'Keep both forms: the new code under `if ctx.patched("NAME"):`, and the old code under `else:`'
+
+
+class Edit(NamedTuple):
+    """A call that was renamed or got other arguments, at whatever position.
+
+    Attributes:
+        names: the arguments that differ.
+        decorator: ``step`` or ``task``, if an option of that decorator lets the call keep its record.
+        ignored: what its `ignore_changes` names so far.
+    """
+
+    old: str
+    new: str
+    names: frozenset[str]
+    decorator: str | None = None
+    ignored: tuple[str, ...] = ()
+
+
+def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
+    """Yield one sentence of advice for each edited step."""
+    names_by_step: dict[Edit, set[str]] = {}
+    for edit in edits:
+        names_by_step.setdefault(edit._replace(names=frozenset()), set(edit.ignored)).update(edit.names)
+    for edit, names in names_by_step.items():
+        options = [f'name="{edit.old}"'] * (edit.old != edit.new)
+        options += [f"ignore_changes={tuple(sorted(names))!r}".replace("'", '"')] * bool(names)
+        line = f"@{edit.decorator}({', '.join(options)})"
+        if names.issubset(edit.ignored):
+            yield f"If {edit.new} is {edit.old} under a new name, give it {line}; otherwise use ctx.patched(...)"
+        else:
+            yield (
+                f"To keep the completed calls of {edit.new}, give it {line}. Their old result stays, which is wrong if "
+                f"later code needs the new value, as with a corrected amount; then use ctx.patched(...) instead"
+            )

@@ -1,0 +1,57 @@
+"""Compares the input with which a workflow starts a task with a recorded one, argument by argument."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from typing import Any
+
+from osprotocol._definition.call_parameters import POSITIONAL
+from osprotocol._runtime.calls.arguments import Arguments
+from osprotocol._runtime.calls.by_name import digests_in, digests_of, mark_in, mark_with
+from osprotocol._runtime.records import Recorded
+from osprotocol._values.json import decode, encode
+from osprotocol.errors import InvalidValueError
+from osprotocol.workflow import Workflow
+
+
+def input_mark(task: Workflow[..., Any], data: bytes) -> str:
+    """Return the mark with a digest of each argument. The task's own run may be deleted before its caller ends."""
+    return mark_with(_digests(task, data))
+
+
+def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> set[str] | None:
+    """Return the arguments that were changed, added or removed; None if nothing tells.
+
+    The `stored` input of the record's run is read with the current types, so that a new default is no change.
+    """
+    now, known = _digests(task, data), digests_in(recorded) if mark_in(recorded) else None
+    old, new = decode(stored or "null"), decode(data)
+    if known is None and isinstance(old, dict):
+        known = digests_of({name: value for name, value in old.items() if name != POSITIONAL})
+    if known is None:
+        return None
+    changed = {name for name in now.keys() | known.keys() if now.get(name) != known.get(name)}
+    for name in changed & new.keys():
+        before = {other: value for other, value in new.items() if other != name}
+        if name not in known or (isinstance(old, dict) and name in old):
+            with suppress(InvalidValueError):
+                arguments = task.parameters.load(encode(before | ({name: old[name]} if name in known else {})))
+                again = task.parameters.dump(*arguments, lambda what, losses: None)
+                changed -= {name} if _digests(task, again).get(name) == now[name] else set()
+    return changed
+
+
+def without_spelling(data: str | bytes) -> bytes:
+    """Return an input without the note of how many arguments were passed by position."""
+    text = data.encode() if isinstance(data, str) else data
+    return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL.encode(), b"", text)
+
+
+def _digests(task: Workflow[..., Any], data: bytes) -> dict[str, str]:
+    fields = decode(data)
+    fields.pop(POSITIONAL, None)
+    if task.parameters.has_sets:  # the JSON of a set has a different order in each process
+        values = task.parameters._values(task.parameters.load(data))
+        fields |= Arguments((), {name: values[name] for name in fields.keys() & values.keys()}).data[1]
+    return digests_of(fields)

@@ -1,0 +1,71 @@
+"""What a journal tells of steps that began and have no record, so that changed code does not mix up their keys.
+
+The event of running steps describes their calls in its digest. A worker writes it for slow steps, and when it stops.
+Of a worker that was killed before that, only a `Crash` is known.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
+
+from osprotocol._lifecycle.positions import behind, groups_around
+from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.marks import take_marks
+from osprotocol._runtime.records import Recorded
+from osprotocol._values.json import decode, encode
+
+CRASH = "osprotocol crash"
+"""The name under which a person accepts changed code after a crash."""
+
+
+class RunningCall(NamedTuple):
+    """The call of a running step; see `Recorded`."""
+
+    position: str
+    name: str | None
+    digest: str | None
+    key: str | None
+    edition: str | None
+
+
+def digest_for(calls: Iterable[RunningCall]) -> str:
+    """Return the digest of an event of running steps."""
+    return encode([list(one) for one in calls])
+
+
+def calls_in(event: Event, code: str | None) -> Iterator[Recorded]:
+    """Yield the calls in an event of running steps. Releases up to 0.3.0 recorded only their names."""
+    calls = map(RunningCall._make, decode(event.digest or "[]"))
+    named = (RunningCall(one["key"], one["name"], None, None, code) for one in decode(event.value)["steps"])
+    for one in calls if event.digest else named:
+        digest, marks = take_marks(one.digest, {}) if one.digest else (None, "")
+        begun = event._replace(position=one.position, name=one.name, digest=None, value=None)
+        yield Recorded("step", one.name, digest, code, begun, key=one.key, marks=marks, edition=one.edition)
+
+
+class Crash(NamedTuple):
+    """A claim that was lost while its code executed. It counts until the code gets an outcome that came later.
+
+    Attributes:
+        editions: the code of that claim, and what a person has accepted in its place.
+        ended: the waits that had ended by then. A step does not wait for the record of that.
+        patched: the positions from which a patch has kept the run on its old code since.
+    """
+
+    editions: set[str | None]
+    ended: frozenset[str]
+    patched: set[str]
+
+    def is_patched(self, position: str) -> bool:
+        """Return whether a patch has kept the code at a position as it was."""
+        return not self.patched.isdisjoint((position, *groups_around(position))) or bool(
+            behind([position], self.patched)
+        )
+
+
+def crash_at(event: Event, edition: str, recorded: Mapping[str, Recorded], answered: Mapping[str, Event]) -> Crash:
+    """Return the crash that an event reports."""
+    waits = {at: one for at, one in recorded.items() if one.completed is None and one.kind != "step"}
+    slept = {at for at, one in waits.items() if one.kind == "sleep" and decode(one.last.value)["until"] <= event.at}
+    return Crash({edition}, frozenset(slept | (waits.keys() & answered.keys())), set())

@@ -1,0 +1,161 @@
+"""Replays a run without any effect, to find out what changed code would do. Workers and `osp check` share it.
+
+A run without the record of a patch took the old code, unless the new code was first deployed without `ctx.patched`.
+Rehearsing both ways shows which.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from osprotocol._foundation import limits
+from osprotocol._lifecycle.positions import host_of
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.core.attempt import Attempt, Host
+from osprotocol._runtime.core.branches import causes_of
+from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
+from osprotocol._runtime.failures import summary_of
+from osprotocol._runtime.operations.context import execute
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.signals import ChapterEnded
+from osprotocol.workflow import Workflow
+
+_PASSES = 64
+"""At most so many sets of patches are tried."""
+
+
+class _DiscardingBuffer(WriteBuffer):
+    """A write buffer that discards everything."""
+
+    def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
+        pass
+
+
+class _QuietClaim(Claim):
+    """A claim that logs nothing."""
+
+    def log(self, level: str, message: str, step: StepRef | None = None, fields: dict[str, Any] | None = None) -> None:
+        pass
+
+    def warn_once(self, message: str) -> None:
+        pass
+
+
+class ReplayCheck(Attempt):
+    """An attempt that unwinds where it would do something new."""
+
+    _buffer, _claim = _DiscardingBuffer, _QuietClaim
+
+    def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
+        super().__init__(worker, workflow, state, read_journal(events))
+        self.gate.hold("check")
+        self.differences: list[Difference] = []
+        self.problem: str | None = None
+        self._ended = asyncio.Event()
+
+    @property
+    def difference(self) -> Difference | None:
+        """Where the run would stop."""
+        return self.differences[0] if self.differences else None
+
+    async def finish(self) -> None:
+        """Replay the code. Then `problem` says why the run would not continue, if it would not."""
+        self.worker.variables.copy().run(self.start, execute(self))
+        try:
+            async with asyncio.timeout(limits.REHEARSAL_MS / 1_000):
+                await self._ended.wait()
+        except TimeoutError:
+            how = f"awaited something that is not from its context for over {limits.REHEARSAL_MS} ms"
+            if not self.stop_if_unclaimed(f"it {how}"):
+                self.residence.leave(None)
+                self.problem = f"Its code {how}"
+        if self.difference is not None:
+            self.problem = self.difference.text
+
+    def pump(self) -> None:
+        """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
+        if self.scheduler.runnable or self.claim.is_over or "spreading" in self.gate.holds:
+            return
+        if not self.replay.is_over or self.replay.unclaimed:
+            self._replay_next()
+        elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
+            self.residence.leave(None)
+
+    def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
+        """Return no versions: a check is about this code alone."""
+        return set()
+
+    def may_replace(self, recorded: Recorded) -> bool:
+        return True
+
+    def stop_for_mismatch(self, difference: Difference) -> None:
+        self.differences.append(difference)
+        self.residence.leave(None)
+
+    def has_ended(self, error: BaseException | None, result: Any) -> None:
+        if not self.claim.is_over:
+            self.claim.move("end")
+            self._judge(error)
+        self._ended.set()
+
+    def _judge(self, error: BaseException | None) -> None:
+        error = self.diagnostics.verdict(error)
+        if isinstance(error, ChapterEnded):
+            error = None  # it continues in the next chapter
+        how = "it returned" if error is None else f"it raised {summary_of(error)}"
+        if self.cancellation.is_delivered or self.stop_if_unclaimed(how):
+            return
+        if error is not None and not causes_of(error):
+            # Not for a failure in the journal: such a run fails with the old code as well.
+            self.problem = f"It would fail: {how}"
+
+
+class Rehearsal(ReplayCheck):
+    """A check that takes the `assumed` patches, and goes on wherever a person could accept a difference."""
+
+    def passes_over(self, difference: Difference) -> bool:
+        if super().passes_over(difference):
+            return True
+        if difference.edit is None or host_of(difference.key):
+            return False
+        self.differences.append(difference)
+        return True
+
+    async def finish_with(self, assumed: frozenset[str]) -> Rehearsal:
+        """Replay the code, and withdraw the offers to accept a record whose own call came later."""
+        self.assumed = assumed
+        await self.finish()
+        edits = {one.edit[:2] for one in self.differences if one.edit and one.key in self.matcher.recalled}
+        for index, one in enumerate(self.differences):
+            if one.edit is not None and one.edit[:2] in edits:
+                self.differences[index] = one._replace(accept=None, edit=None)
+        return self
+
+    @property
+    def distance(self) -> tuple[bool, int]:
+        """Whether the run would stop, and how many records the code does not claim as they are."""
+        replay = self.replay
+        left = len(replay.order) - replay.cursor + len(replay.unclaimed) + len(self.matcher.replaced)
+        return bool(self.differences), left + len(self.differences)
+
+
+async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> Rehearsal:
+    """Return the rehearsal that fits a journal best, with the fewest assumed patches."""
+    best = last = await Rehearsal(worker, workflow, state, events).finish_with(frozenset())
+    tried: set[frozenset[str]] = set()
+    untried: dict[frozenset[str], tuple[tuple[bool, int], int]] = {}
+    while (best.differences or best.matcher.replaced) and len(tried) < _PASSES:
+        for assumed in (last.assumed | {name} for name in reversed(last.replay.declined)):
+            if assumed not in tried:
+                untried.setdefault(assumed, (last.distance, len(assumed)))
+        if not untried:
+            break
+        tried.add(assumed := min(untried, key=untried.__getitem__))
+        del untried[assumed]
+        last = await Rehearsal(worker, workflow, state, events).finish_with(assumed)
+        best = min(best, last, key=lambda one: one.distance)
+    return best
