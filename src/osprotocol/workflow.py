@@ -385,6 +385,7 @@ class Workflow(Generic[P, R]):
     """Whether it may be started in the forms of the first release."""
     _first_argument: ClassVar[int] = 1
     _is_task = False
+    _step: StepDefinition | None = None
     _pool: str | None = None  # of a task's step
     """How many parameters of its function come before those of the input."""
 
