@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
+from osprotocol._lifecycle.positions import is_beside
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError
@@ -209,9 +210,9 @@ class ReusableRecords:
         """Return the records of one step or workflow, whatever their arguments."""
         return self._under(kind, name)
 
-    def interrupted(self, name: str) -> list[Recorded]:
-        """Return the interrupted calls of a step."""
-        return list(self._under(STEPS_RUNNING, name))
+    def interrupted(self, name: str, position: str) -> list[Recorded]:
+        """Return the interrupted calls of a step, except those in branches beside a position."""
+        return [one for one in self._under(STEPS_RUNNING, name) if not is_beside(one.position, position)]
 
     def with_digest(self, name: str, digest: str) -> Iterable[Recorded]:
         """Return the steps with exactly this digest."""

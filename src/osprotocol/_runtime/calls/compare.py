@@ -11,8 +11,9 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from itertools import chain
 
-from osprotocol._lifecycle.positions import host_of, is_beside, parts
+from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
+from osprotocol._runtime.calls.edits import Edit, edit_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.calls.mismatch import (
     INPUT,
@@ -100,6 +101,13 @@ class Matcher:
             self.lent[_call_of(recorded)] = recorded
         return recorded
 
+    def hosted_edit_of(self, missing: Recorded) -> Edit | None:
+        """Return the smallest edit that explains an unclaimed hosted record, whose position derives from arguments."""
+        host = group_of(missing.position) if host_of(missing.position) and missing.kind in ("step", "child") else None
+        calls = (one for at, one in self.new_calls.items() if group_of(at) == host and one.name == missing.name)
+        edits = (edit for one in calls if (edit := edit_of(missing, one)).names and edit.decorator)
+        return min(edits, key=lambda edit: len(edit.names), default=None)
+
     def forget_new_calls(self) -> None:
         """Note that all records are claimed, so that those calls begin."""
         self.new_calls.clear()
@@ -119,12 +127,9 @@ class Matcher:
         moved = _best_match(_equal_records(self._replay.undone, call), call)
         if moved is not None and moved.likeness >= Likeness.ALIKE:
             return moved
-        edited = (one for one in self._interrupted(call) if call.differing(one) is None or call.ignores_changes(one))
+        interrupted = self._replay.undone.interrupted(call.name, call.position)
+        edited = (one for one in interrupted if call.differing(one) is None or call.ignores_changes(one))
         return here or next((Match(one, Likeness.ALIKE) for one in edited), None)
-
-    def _interrupted(self, call: OperationCall) -> list[Recorded]:
-        """Return the interrupted calls of the same step that have lost their position."""
-        return self._replay.undone.interrupted(call.name) if call.kind == "step" else []
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
@@ -154,7 +159,8 @@ class Matcher:
         If a different step was called at its position, the two must not share a key.
         """
         digest = call.digest if recorded is None or recorded.is_interrupted else recorded.digest
-        if recorded is None and self._replay.undone and (undone := self.find_undone(call)):
+        undone = self.find_undone(call) if self._replay.undone and (not recorded or recorded.is_interrupted) else None
+        if undone and (recorded is None or _key_of(recorded, root) == _key_of(undone.recorded, root)):
             recorded = undone.recorded
             self._replay.undone.remove(recorded)
             if any(recorded.digest == one.digest for one in call.identify().variants):
@@ -162,7 +168,7 @@ class Matcher:
             if self._caller.draws is not None:
                 self._caller.draws.confirm(call.position, recorded)
         if recorded is not None:
-            return recorded.key or f"{root}:{recorded.position}", digest
+            return _key_of(recorded, root), digest
         if call.position not in self._replay.displaced:
             return None, digest
         text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
@@ -198,7 +204,7 @@ class Matcher:
         draws, replay = self._caller.draws, self._replay
         if lent := self.lent.get(_call_of(call)):
             return [Match(lent, Likeness.CHANGED, "its record was given to a changed call")]
-        if interrupted := self._interrupted(call):
+        if interrupted := replay.undone.interrupted(call.name, position):
             return [Match(interrupted[0], Likeness.CHANGED, "that was interrupted, and had other arguments")]
         if call.step is not None and call.step.options.ignore_changes:
             here = (one for one in replay.reusable.at(position) if (one.kind, one.name) == (call.kind, call.name))
@@ -229,6 +235,10 @@ class Matcher:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
         return accepted
+
+
+def _key_of(recorded: Recorded, root: str) -> str:
+    return recorded.key or f"{root}:{recorded.position}"
 
 
 def _call_of(one: OperationCall | Recorded) -> Hashable:

@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from osprotocol._lifecycle.state import START_STEP
+from osprotocol._runtime.calls.describe import OperationCall
+from osprotocol._runtime.records import Recorded
+
 PATCH_ADVICE = 'Keep both forms: the new code under `if ctx.patched("NAME"):`, and the old code under `else:`'
 
 
@@ -22,6 +26,23 @@ class Edit(NamedTuple):
     names: frozenset[str]
     decorator: str | None = None
     ignored: tuple[str, ...] = ()
+
+
+def edit_of(recorded: Recorded, asked: OperationCall) -> Edit:
+    """Return how a call differs from the record of a step or a child run."""
+    old, new = ((name or "").removeprefix(START_STEP) for name in (recorded.name, asked.name))
+    differing, step = asked.differing(recorded), asked.step
+    changed = set() if differing is None else asked.changed(recorded) or None
+    if step is None or changed is None or str(getattr(step.function, "__module__", "")).startswith("osprotocol."):
+        return Edit(old, new, frozenset(changed or map(parameter_of, differing or ())))
+    return Edit(
+        old, new, frozenset(changed), "step" if step.is_task_kept is None else "task", step.options.ignore_changes
+    )
+
+
+def parameter_of(path: str) -> str:
+    """Return the parameter in which a part such as ``order.items[].price`` is."""
+    return path.partition(".")[0].partition("[")[0]
 
 
 def lines_for(edits: Iterable[Edit]) -> Iterator[str]:

@@ -6,9 +6,8 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import is_position
-from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import Caller, OperationCall
-from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, lines_for
+from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.failures import text_of
 from osprotocol._runtime.interruptions import CRASH
@@ -103,8 +102,8 @@ def difference_of(
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
     changed = asked.changed(recorded) if recorded.kind == asked.kind and recorded.digest else None
     if parts is not None and in_journal == in_code:
-        paths = [path for path in parts if changed is None or _parameter_of(path) in changed]
-        paths += sorted((changed or set()) - set(map(_parameter_of, paths)))
+        paths = [path for path in parts if changed is None or parameter_of(path) in changed]
+        paths += sorted((changed or set()) - set(map(parameter_of, paths)))
         in_code = f"{in_code} with other arguments ({', '.join(paths or parts)})"
         text = f"At position {position}, the code has {in_code} than the journal"
     if parts is not None and caller.has_read_new_id:
@@ -113,21 +112,11 @@ def difference_of(
     values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
         values["result"] = preview(recorded.completed.value)[0]
-    accept, edit, step = None, None, asked.step
+    accept, edit = None, None
     if _can_substitute(recorded, asked, load_large) and not is_still_called(recorded, asked, caller):
-        accept, differing = (asked.name, asked.digest), parts or asked.differing(recorded) or ()
-        names = frozenset(differing and (changed or map(_parameter_of, differing)))
-        edit = Edit(recorded.name or "", asked.name, names) if asked.kind != "request" else None
-        if edit is not None and step is not None and (changed or not differing):
-            decorator = "step" if step.is_task_kept is None else "task"
-            old, new = (name.removeprefix(START_STEP) for name in edit[:2])
-            edit = Edit(old, new, names, decorator, step.options.ignore_changes)
+        accept, edit = (asked.name, asked.digest), None if asked.kind == "request" else edit_of(recorded, asked)
     is_same_code = caller.has_written(recorded)
     return Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
-
-
-def _parameter_of(path: str) -> str:
-    return path.partition(".")[0].partition("[")[0]
 
 
 def is_still_called(recorded: Recorded, asked: OperationCall, caller: Caller) -> bool:

@@ -366,7 +366,7 @@ class Attempt:
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""
         self.gate.hold("mismatch")
-        if self.replay.declined or difference.edit is not None:
+        if self.replay.declined or (difference.edit and difference.accept):
             self.residence.leave(None)
             self.worker.diagnose(self, difference)
         else:
@@ -393,5 +393,5 @@ class Attempt:
     def stop_if_unclaimed(self, how: str) -> bool:
         """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
         if (missing := self.replay.expected) is not None:
-            self.stop_for_mismatch(not_claimed(missing, how))
+            self.stop_for_mismatch(not_claimed(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing)))
         return missing is not None

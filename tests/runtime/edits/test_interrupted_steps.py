@@ -1,0 +1,161 @@
+"""A step that a deploy interrupts keeps its idempotency key, and no other step gets it."""
+
+import pytest
+
+CHARGE = "await ctx.step(charge)"
+INSERTED = f"await ctx.step(screen)\n{CHARGE}"
+PATCHED = f"if ctx.patched('screen'):\n    {INSERTED}"
+WAIT = "await ctx.wait_for_message('go')\n"
+BOTH = pytest.mark.parametrize("kill", [False, True], ids=["stop", "kill"])
+
+
+async def interrupt(app, *code, **options):
+    await app.deploy(*code, **options)
+    app.hangs.add("charge")
+    await app.start()
+
+
+def has_kept_its_key(app):
+    keys = [key for own in app.keys.values() for key in own]
+    return app.is_done and len(set(keys)) == len(keys) == len(app.keys)
+
+
+@BOTH
+@pytest.mark.parametrize("options", ["", "version='1'"])
+async def test_a_new_patch_before_it_is_false(app, kill, options):
+    await interrupt(app, CHARGE, options=options)
+    await app.deploy(PATCHED, options=options, kill=kill)
+    assert (has_kept_its_key(app), app.done) == (True, ["charge"] * 2)
+
+
+@BOTH
+async def test_a_new_patch_after_it_is_true(app, kill):
+    await interrupt(app, CHARGE)
+    await app.deploy(f"{PATCHED}\nreturn ctx.patched('later')", kill=kill)
+    assert await app.runs[0].result is True
+
+
+@BOTH
+@pytest.mark.parametrize("code", [PATCHED, "await ctx.step(charge, len(effect.__self__.done))"])
+async def test_unchanged_code_never_asks(app, kill, code):
+    await interrupt(app, code)
+    await app.deploy(code, kill=kill)
+    assert has_kept_its_key(app)
+
+
+@BOTH
+async def test_a_changed_task_never_asks(app, kill):
+    task = "@task\nasync def bill({}):\n    await effect('charge')"
+    await app.deploy("pass", task.format(""))
+    app.hangs.add("charge")
+    app.runs.append(await app.module.bill.start())
+    await app.settle()
+    await app.deploy("pass", task.format("cents=5"), kill=kill)
+    assert has_kept_its_key(app)
+
+
+@pytest.mark.parametrize("code", [INSERTED, f"ctx.now()\n{CHARGE}", f"await ctx.sleep(0)\n{CHARGE}", f"{CHARGE} or 1"])
+async def test_after_a_clean_stop_the_key_follows_the_call(app, code):
+    await interrupt(app, CHARGE)
+    await app.deploy(code)
+    assert has_kept_its_key(app)
+
+
+@BOTH
+@pytest.mark.parametrize("step", ["screen", "charge"])
+async def test_a_key_that_has_moved_survives_another_interruption(app, kill, step):
+    await interrupt(app, CHARGE)
+    app.hangs.add(step)
+    await app.deploy(INSERTED)
+    await app.deploy(INSERTED, kill=kill)
+    assert has_kept_its_key(app)
+
+
+@BOTH
+async def test_a_second_equal_call_does_not_get_the_key_that_has_moved(app, kill):
+    await interrupt(app, CHARGE)
+    app.hangs.add("charge")
+    await app.deploy(f"{INSERTED}\n{CHARGE}")
+    await app.deploy(f"{INSERTED}\n{CHARGE}", kill=kill)
+    assert (app.is_done, len(app.keys["charge"])) == (True, 2)
+
+
+@BOTH
+@pytest.mark.parametrize("code", ["await ctx.step(charge, 6)", "await ctx.step(bill)"])
+async def test_a_changed_call_gets_the_key_once_it_is_accepted(app, kill, code):
+    await interrupt(app, CHARGE)
+    await app.deploy(f"{code}\n{WAIT}", "async def bill():\n    await effect('charge')", kill=kill)
+    await app.answer("accept")
+    await app.wake()
+    assert has_kept_its_key(app)
+
+
+@BOTH
+@pytest.mark.parametrize("code", [f"ctx.uuid()\n{CHARGE}", "await ctx.gather(ctx.step(charge))"])
+async def test_a_run_that_stopped_continues_with_the_old_code(app, kill, code):
+    await interrupt(app, CHARGE)
+    await app.deploy(code, kill=kill)
+    assert (app.request.payload["reason"], app.done) == ("mismatch", ["charge"])
+    await app.deploy(CHARGE)
+    assert has_kept_its_key(app)
+
+
+async def test_a_call_that_has_both_moved_and_changed_asks(app):
+    await interrupt(app, CHARGE)
+    await app.deploy("await ctx.step(screen)\nawait ctx.step(charge, 6)")
+    assert (app.request.payload["reason"], app.done) == ("uncertain", ["charge", "screen"])
+
+
+async def test_after_a_kill_the_advised_patch_frees_the_run(app):
+    await interrupt(app, CHARGE)
+    await app.deploy(INSERTED, kill=True)
+    assert "ctx.patched" in app.request.prompt
+    await app.deploy(PATCHED)
+    assert has_kept_its_key(app)
+
+
+async def test_a_kill_right_after_a_wait_asks(app):
+    await app.deploy(WAIT + CHARGE)
+    await app.start()
+    app.hangs.add("charge")
+    await app.wake()
+    await app.deploy(WAIT + INSERTED, kill=True)
+    assert app.request.payload["interrupted"] is True
+
+
+async def test_a_kill_that_the_run_has_survived_does_not_count(app):
+    await interrupt(app, f"{CHARGE}\n{WAIT}")
+    await app.deploy(f"{CHARGE}\n{WAIT}", kill=True)
+    await app.deploy(f"{CHARGE}\n{WAIT}await ctx.step(screen)")
+    await app.wake()
+    assert app.is_done
+
+
+@pytest.mark.parametrize("code", [INSERTED, PATCHED])
+@pytest.mark.parametrize("end", ["cancel", "timeout"])
+async def test_the_retry_of_a_run_that_was_cut_off_keeps_the_key(app, code, end):
+    await interrupt(app, CHARGE, options="timeout=60")
+    await (app.runs[0].cancel() if end == "cancel" else app.client.clock.advance(61))
+    await app.runs[0].wait()
+    await app.deploy(code)
+    await app.retry()
+    assert has_kept_its_key(app)
+
+
+async def test_a_hosted_step_keeps_its_key(app):
+    job = f"async def job():\n    {CHARGE}\nawait ctx.host(job())"
+    await interrupt(app, job)
+    await app.deploy(f"if ctx.patched('screen'):\n    await ctx.step(screen)\n{job}")
+    assert has_kept_its_key(app)
+
+
+@BOTH
+@pytest.mark.parametrize("code", [CHARGE, f"async def job():\n    {CHARGE}\nawait ctx.host(job())"])
+async def test_a_step_that_is_interrupted_in_a_retry_keeps_its_key(app, kill, code):
+    app.fails.add("charge")
+    await app.deploy(code)
+    await app.start()
+    app.hangs.add("charge")
+    await app.retry()
+    await app.deploy(code, kill=kill)
+    assert has_kept_its_key(app)
