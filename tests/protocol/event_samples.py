@@ -72,6 +72,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "worker": "number of the worker",
                 "code": "version of the workflow, or a digest of its source",
                 "format": "the newest format that the worker knows; missing up to 0.2.0",
+                "edition": "if the workflow has a version: that, and a digest of its source",
             },
             {
                 "status": "in-progress",
@@ -122,6 +123,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {
                 "wakeAt": "when its next timer is due, or null",
                 "undelivered": "true if the code may not have seen every recorded outcome",
+                "lost": "true if a database error may have cut off its steps",
             },
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
@@ -190,7 +192,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"key": "1", "name": "ask_model", "data": {"usd": 0.12, "tokens": 4_200}},
         ),
         "steps.running": Sample(
-            "Steps have been running for half a second, or report progress.",
+            "Steps have been running for half a second, report progress, or may be cut off.",
             {"steps": "`key`, `name`, `title`, `attempt`, `startedAt` and `progress` of each"},
             {"data": {"steps": [{"key": "1", "name": "load", "attempt": 1, "startedAt": AT}]}},
         ),
@@ -453,7 +455,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         ),
         "record.accepted": Sample(
             "Someone answered `accept`: the code gets what the journal has.",
-            {"by": "who"},
+            {"by": "who", "edit": "with `--alike`: the old name, the new name and the changed arguments"},
             {"status": "in-progress", "key": "2", "name": "write", "data": {"by": "ann"}},
         ),
         "patch.taken": Sample(

@@ -45,6 +45,7 @@ class Recorded:
         marks: the text that follows its digest; see `marks.py`.
         format: the newest that the worker knew which wrote its last record; the first if it was inherited.
         edition: as `code`, and also differs after an edit that keeps a workflow's version.
+        borrowed: the record of another call, whose outcome a person has accepted for it in a retry.
     """
 
     kind: str
@@ -59,6 +60,7 @@ class Recorded:
     marks: str = ""
     format: int = FIRST_FORMAT
     edition: str | None = None
+    borrowed: Recorded | None = None
 
     @property
     def marked_digest(self) -> str | None:

@@ -40,6 +40,7 @@ class ReplayResult:
         difference: where code and journal disagree, if that is the problem.
         replaces_request: it would withdraw an open request and open a different one.
         differences: one for each edit that it meets, also behind the first.
+        stops_if_killed: it is executing, and would stop if its worker is dead, which a copy does not show.
     """
 
     run_id: str
@@ -48,6 +49,7 @@ class ReplayResult:
     difference: Difference | None = None
     replaces_request: bool = False
     differences: tuple[Difference, ...] = ()
+    stops_if_killed: bool = False
 
 
 async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[ReplayResult]:
@@ -92,6 +94,10 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     events = [event_in_journal_row(row) for row in rows]
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
         run = await rehearse(worker, workflow, state, events)
+        stops_if_killed = False
+        if state.executing and run.problem is None:
+            death = events[-1]._replace(type="run.recovered", position=None, value='{"deaths":1}')
+            stops_if_killed = bool((await rehearse(worker, workflow, state, [*events, death])).differences)
     asks_anew = any(not run.replay.recorded[position].is_interrupted for position in run.matcher.replaced)
     edits = tuple({one.edit: one for one in run.differences}.values())
-    return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits)
+    return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits, stops_if_killed)

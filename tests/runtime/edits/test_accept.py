@@ -81,3 +81,16 @@ async def test_alike_covers_no_later_edit(app):
     await app.deploy(LOOP.format("to, 'c'") + WAIT)
     await app.wake()
     assert app.request.payload["key"] == "1"
+
+
+@pytest.mark.parametrize("call", ["step", "run"])
+async def test_the_call_whose_record_a_retry_gave_away_asks_too(app, call):
+    send = f"@{call.replace('run', 'task')}(ignore_changes=('text',))\nasync def send(text): await effect(text)"
+    body = "try:\n    await ctx.step(charge)\n    await ctx.{0}(send, 'paid')\nfinally:\n    await ctx.{0}(send, 'bye')"
+    app.fails.add("charge")
+    await app.deploy(body.format(call), send)
+    await app.start()
+    await app.retry()
+    await app.answer("accept")
+    await app.answer("accept")
+    assert (app.is_done, app.done.count("bye")) == (True, 1)

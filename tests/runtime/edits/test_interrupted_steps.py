@@ -159,3 +159,10 @@ async def test_a_step_that_is_interrupted_in_a_retry_keeps_its_key(app, kill, co
     await app.retry()
     await app.deploy(code, kill=kill)
     assert has_kept_its_key(app)
+
+
+@pytest.mark.parametrize(("code", "stops"), [(CHARGE, False), (PATCHED, False), (INSERTED, True)])
+async def test_the_check_says_what_a_kill_would_stop(app, code, stops):
+    await interrupt(app, CHARGE)
+    app.load(code)
+    assert [(one.problem, one.stops_if_killed) for one in await app.check()] == [(None, stops)]

@@ -60,6 +60,7 @@ class Matcher:
         self.replaced: set[str] = set()
         self.diverged: set[str] = set()
         self.lent: dict[Hashable, Recorded] = {}
+        self._ever_lent: dict[Hashable, Recorded] = {}
         self.recalled: tuple[str, ...] = ()
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
@@ -76,6 +77,8 @@ class Matcher:
                 self.new_calls[position] = call
             return None
         replay.unclaimed.pop(position, None)
+        if recorded.borrowed is not None:
+            self.lend(recorded.borrowed)
         if recorded.name == "attention" and recorded.is_attention:
             return None
         parts, is_named = None, recorded.kind == call.kind and (recorded.name == call.name or call.had_name(recorded))
@@ -98,8 +101,13 @@ class Matcher:
     def lend(self, recorded: Recorded) -> Recorded:
         """Let a record stand for a changed call, and return it."""
         if recorded.kind in ("step", "child") and _may_have_effect(recorded):
-            self.lent[_call_of(recorded)] = recorded
+            self.lent[_call_of(recorded)] = self._ever_lent[_call_of(recorded)] = recorded
         return recorded
+
+    def take_lent(self, call: OperationCall) -> Match | None:
+        """Return the record of this very call if another call has got it, once."""
+        found = self.lent.pop(_call_of(call), None)
+        return found and Match(found, Likeness.CHANGED, "its record was given to another call")
 
     def hosted_edit_of(self, missing: Recorded) -> Edit | None:
         """Return the smallest edit that explains an unclaimed hosted record, whose position derives from arguments."""
@@ -202,8 +210,6 @@ class Matcher:
     def suspects(self, position: str, call: OperationCall) -> list[Match]:
         """Return the records that a new call may repeat, after an edit or because a value of ours has changed."""
         draws, replay = self._caller.draws, self._replay
-        if lent := self.lent.get(_call_of(call)):
-            return [Match(lent, Likeness.CHANGED, "its record was given to a changed call")]
         if interrupted := replay.undone.interrupted(call.name, position):
             return [Match(interrupted[0], Likeness.CHANGED, "that was interrupted, and had other arguments")]
         if call.step is not None and call.step.options.ignore_changes:
@@ -228,13 +234,11 @@ class Matcher:
             InvalidValueError: another call has taken it.
         """
         accepted = self._replay.reusable.take(position, call.kind, call.name, digest)
-        if accepted is None and digest[:WHOLE] == (call.digest or "")[:WHOLE]:  # it was lent
-            known = (one for one in self._replay.recorded.values() if (one.name, one.digest) == (call.name, digest))
-            accepted = next(known, None)
+        accepted = accepted or self._ever_lent.get(_call_of(call))
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
-        return accepted
+        return accepted if _call_of(accepted) == _call_of(call) else self.lend(accepted)
 
 
 def _key_of(recorded: Recorded, root: str) -> str:

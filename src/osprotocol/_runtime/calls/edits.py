@@ -9,7 +9,7 @@ from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.records import Recorded
 
-PATCH_ADVICE = 'Keep both forms: the new code under `if ctx.patched("NAME"):`, and the old code under `else:`'
+PATCH_ADVICE = 'Put the new code under `if ctx.patched("NAME"):`, and the old code, with its old steps, under `else:`'
 
 
 class Edit(NamedTuple):

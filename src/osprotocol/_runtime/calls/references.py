@@ -1,6 +1,6 @@
 """Whether a workflow's code still refers to a step, by the names in its functions. In doubt, it does.
 
-The answer can miss a step that is looked up by a computed name. `Matcher.suspects` catches its call.
+The answer can miss a step that is looked up by a computed name. `Matcher.take_lent` catches its call.
 """
 
 from __future__ import annotations

@@ -21,6 +21,8 @@ _ROUNDS = 25
 
 async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> Match | None:
     """Return the unclaimed record that a new call may repeat although their arguments differ."""
+    if lent := attempt.matcher.take_lent(call):
+        return lent
     count, reusable = None, attempt.replay.reusable
     while (
         (found := attempt.matcher.suspects(branch.position, call))

@@ -109,7 +109,11 @@ async def execute_step(
                 return _replayed(call, recorded.completed)
         elif uncertain is None:
             attempt.matcher.note_divergence(call.position)
-    may_repeat = replay.reusable.by_id or replay.undone.by_id or (replay.recorded and attempt.matcher.lent)
+    may_repeat = (
+        replay.reusable.by_id
+        or replay.undone.by_id
+        or ((replay.recorded or replay.retry_event) and attempt.matcher.lent)
+    )
     if may_repeat and recorded is None and uncertain is None and attempt.matcher.find_undone(call) is None:
         uncertain = await find_doubt(attempt, branch, call)
     if recorded is not None or replay.undone.by_id or replay.displaced or definition.title is not None:

@@ -88,13 +88,16 @@ def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None
 
     stopped = [one for one in runs if one.problem is not None]
     replacing = sum(one.replaces_request for one in runs if one.problem is None)
+    at_risk = [one.run_id for one in runs if one.stops_if_killed]
     if session.json:
         totals = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": replacing}
         problems = [{**_problem_to_wire(one), "advice": advice_for(one.differences)} for one in stopped]
-        write(to_json({**totals, "stop": problems}))
+        write(to_json({**totals, "stop": problems} | ({"stopIfKilled": at_risk} if at_risk else {})))
         return
     line = f"{clean(name)}: {len(runs) - len(stopped)} of {len(runs)} runs would continue"
     write(line + (f", {replacing} of them after a new question" if replacing else ""))
+    if at_risk:
+        write(f"  {len(at_risk)} of them are executing, and would stop if their worker is killed or already dead")
     by_problem: dict[str, list[str]] = defaultdict(list)
     for one in stopped:
         by_problem[one.problem or ""].append(one.run_id)
