@@ -107,7 +107,7 @@ class Matcher:
     def take_lent(self, call: OperationCall) -> Match | None:
         """Return the record of this very call if another call has got it, once."""
         found = self.lent.pop(_call_of(call), None)
-        return found and Match(found, Likeness.CHANGED, "its record was given to another call")
+        return None if found is None else Match(found, Likeness.CHANGED, "its record was given to another call")
 
     def hosted_edit_of(self, missing: Recorded) -> Edit | None:
         """Return the smallest edit that explains an unclaimed hosted record, whose position derives from arguments."""
