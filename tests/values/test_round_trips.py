@@ -63,7 +63,7 @@ def test_the_json_keeps_its_shape(annotation: Any, value: Any, shown: Any) -> No
 
 @pytest.mark.parametrize(
     ("annotation", "value"),
-    [(Change, Change(name="a", phone="1", tags=[])), (datetime, datetime(2026, 1, 1, tzinfo=UTC)), (Any, {"a": (1,)})],
+    [(list[Change], []), (datetime, datetime(2026, 1, 1, tzinfo=UTC)), (Any, {"a": (1,)})],
 )
 def test_there_is_no_annex_if_nothing_would_be_lost(annotation: Any, value: Any) -> None:
     data = dumped(annotation, value)

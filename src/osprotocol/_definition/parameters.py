@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from copy import copy
 from functools import cached_property
 from typing import Annotated, Any, NotRequired, TypeAlias, cast
 
@@ -11,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, RootModel
 from pydantic_core import PydanticSerializationError, from_json, to_jsonable_python
 from typing_extensions import TypedDict
 
-from osprotocol._values.annex import Annexed, annex_of, notes_in, without_annex
+from osprotocol._values.annex import LAST, Annexed, annex_of, notes_in, without_annex
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import digest, encode
@@ -21,6 +22,7 @@ from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol._values.serialization.codec import EXACT, Codec, Report
 from osprotocol._values.serialization.ignored_fields import ignored_fields
 from osprotocol._values.serialization.losses import warn_of_losses
+from osprotocol._values.serialization.provenance import comparable, provenance_of
 from osprotocol._values.serialization.roundtrip import Loss, is_same
 from osprotocol.errors import InvalidValueError
 
@@ -33,7 +35,7 @@ Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 def digest_of_input(data: bytes) -> str:
     """Return the input digest for a run's row. Its prefix marks the input as an object of named fields."""
-    return f"{_NAMED}{digest(data)}"
+    return f"{_NAMED}{digest(comparable(data) if data[-1:] in LAST else data)}"
 
 
 class Parameters:
@@ -100,6 +102,23 @@ class Parameters:
     def ignored_fields(self, data: str | bytes, arguments: Arguments) -> dict[str, Any]:
         """Return, by path, the values of a stored input that are missing from the `arguments` loaded from it."""
         return ignored_fields(self._codec, data.encode() if isinstance(data, str) else data, self._values(arguments))
+
+    @cached_property
+    def lenient(self) -> Parameters:
+        """The same, but ignoring unknown fields. Otherwise a plain dataclass rejects them, as the parameters do."""
+        strict, found = self._codec.annotation, copy(self)
+        fields: Any = cast(Any, TypedDict)(strict.__name__, strict.__annotations__)
+        fields.__pydantic_config__ = strict.__pydantic_config__ | {"extra": "ignore"}
+        found._codec = Codec(fields, self.what)
+        return found
+
+    def has_unknown(self, error: InvalidValueError) -> bool:
+        """Return whether an input was rejected for an argument that has no parameter."""
+        return any(message == _UNKNOWN_FIELD and path.count(".") == 1 for path, message in error.problems)
+
+    def as_loaded(self, arguments: Arguments) -> tuple[Codec[Any], dict[str, Any]]:
+        """Return the codec of the input, and the object of named fields that it has loaded for these arguments."""
+        return self._codec, self._values(arguments)
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
         """The inverse of `_arguments`."""
@@ -241,9 +260,12 @@ class Parameters:
             InvalidValueError: the stored input does not match the current types.
         """
         known = self.dump(*self.load(stored, digest), lambda what, losses: None)
-        if known == data or (not exactly and not annex_of(stored) and without_annex(known) == without_annex(data)):
+        is_bare = (
+            not exactly and not annex_of(comparable(annex_of(stored).encode())) and not provenance_of(data).is_needed
+        )
+        if known == data or (is_bare and without_annex(known) == without_annex(data)):
             return True
-        if exactly and notes_in(known) != notes_in(data):
+        if exactly and notes_in(comparable(known)) != notes_in(comparable(data)):
             return False
         one, other = self._codec.load(known), self._codec.load(data)
         return is_same(one, other) and (not as_written or canonical(one) == canonical(other))

@@ -120,9 +120,9 @@ class Record(NamedTuple):
 
 
 class RequireFormat(NamedTuple):
-    """From here on, only workers that know this format may execute the run."""
+    """From here on, only workers that know this format may execute the run. A sender of a value has no epoch."""
 
-    epoch: int
+    epoch: int | None
     format: int
 
 

@@ -10,6 +10,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._store import decisions
 from osprotocol._store.message_scope import Scope, prefetch_scopes, scope_of
 from osprotocol._store.queries import ALL_ROWS
@@ -90,7 +91,10 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
         raise InvalidAnswerError(state.id, waiting[0].id, problems[0])
     if state.origin is not None and _is_repetition(transaction, state, message):
         return 0
-    return send(transaction, message, by, who)
+    received = send(transaction, message, by, who)
+    if not received and (format := format_of(expanded(message.value))) > state.format:
+        transaction.apply(key, c.RequireFormat(None, format))  # an older worker would deliver it to itself
+    return received
 
 
 def send_call(

@@ -21,6 +21,8 @@ Notes: TypeAlias = dict[str, Any]
 
 LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
 """What a text with an annex ends with."""
+PROVENANCE: Final = "of"
+"""The note on the classes that wrote a value; see `serialization/provenance.py`."""
 _MARK: Final = "\t \t\t  \t \t   \t\t\t "
 _MARK_BYTES: Final = _MARK.encode()
 _WORDS: Final = b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America/{"items":[0,{"fields":{"":{"set":["'
@@ -88,7 +90,9 @@ def annex_of_field(text: str, name: str) -> str:
     """
     try:
         notes = notes_in(text)
-        return annex_for(notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"})
+        own = notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"}
+        layout, *rest = notes.get(PROVENANCE, [{}])
+        return annex_for(own | ({PROVENANCE: [layout["."][name], *rest]} if name in layout.get(".", ()) else {}))
     except (ValueError, AttributeError, TypeError) as error:
         raise InvalidValueError("answer", (("$", f"cannot be restored: {error}"),)) from None
 

@@ -22,6 +22,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.labels import INHERITED, inherited
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
 from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, QUEUE, TITLE, Event, RunState
+from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._runtime.records import Previous
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
@@ -33,7 +34,6 @@ from osprotocol._tracing.provider import API, caller_context
 from osprotocol._values.annex import LAST
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
-from osprotocol._values.serialization.restoration import is_too_new_for_0_2
 from osprotocol.engine import Acting, callback_starters, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
@@ -85,7 +85,8 @@ class StartCommands:
             starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
         has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
         context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
-        has_new_input = data[-1:] in LAST and is_too_new_for_0_2(data)
+        format = format_of(data) if data[-1:] in LAST else FIRST_FORMAT
+        newer_format = format if format > STABLE_REPLAY else STABLE_REPLAY
         start = c.Start(
             key=0,
             id=self._ids.run_id(self._clock.now()),
@@ -106,7 +107,7 @@ class StartCommands:
             else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
             trace_context=context and under(context),
-            format=STABLE_REPLAY if has_new_input or any(_newer(options) + _newer_defaults(default)) else FIRST_FORMAT,
+            format=newer_format if any(_newer(options) + _newer_defaults(default)) else format,
         )
         expires, keep_ms = options.expires or default.expires, workflow._keep_ms
         if options.queue is None and expires is None and keep_ms is None:
@@ -115,7 +116,7 @@ class StartCommands:
             queue=options.queue,
             expires_at=None if expires is None else max(1, self._instant(expires)),  # 0 means "not"
             keep_us=None if keep_ms is None else max(keep_ms * US_PER_MS, DELETE_EVERY_US),
-            format=STABLE_REPLAY,
+            format=newer_format,
         )
 
     def _instant(self, moment: datetime | timedelta) -> int:

@@ -10,15 +10,15 @@ from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import told_late
-from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.formats import FIRST_FORMAT
+from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay import COMPLETIONS, LATE, POSTPONED, Replay
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.annex import LAST
-from osprotocol._values.large import LARGE_BYTES, placeholder_for
-from osprotocol._values.serialization.restoration import is_too_new_for_0_2
+from osprotocol._values.large import LARGE_BYTES, Large, placeholder_for
 from osprotocol.errors import FencedError, StoreError
 
 
@@ -107,10 +107,10 @@ class WriteBuffer:
             self._format = format
             self.send(c.RequireFormat(self.claim.epoch, format))
 
-    def require_format_of(self, data: bytes) -> None:
+    def require_format_of(self, data: str | bytes) -> None:
         """As `require_format`, before writing a value."""
-        if self._format < STABLE_REPLAY and data[-1:] in LAST and is_too_new_for_0_2(data):
-            self.require_format(STABLE_REPLAY)
+        if data[-1:] in LAST:
+            self.require_format(format_of(data))
 
     def set_retrying(self, position: str | None, failed: c.FailedTry | None) -> None:
         """Note that the step at a position is retrying after a failure, or with None that it no longer is."""
@@ -167,6 +167,10 @@ class WriteBuffer:
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send the last command. The records of this round are applied with it, as one change."""
+        if (parent := self.claim.state.parent) is not None and type(command) is c.Complete:
+            result = command.result.data if type(command.result) is Large else command.result
+            if result[-1:] in LAST and (format := format_of(result)) > FIRST_FORMAT:  # the parent's worker reads it
+                self.transact(lambda one: one.state_if_any(parent) and one.apply(parent, c.RequireFormat(None, format)))
         ending, recorded = Write(self, command, done), self._recorded
         if recorded is not None and self._round == self._writer.round and self._critical:
             ending.entries, ending.number = recorded.entries, recorded.number

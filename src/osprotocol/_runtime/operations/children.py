@@ -387,7 +387,7 @@ def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
     workflow, position = child.workflow, child.position
     if outcome["status"] == "completed":
         what = f"result of child run {workflow.name}"
-        return load(child.attempt, position, what, workflow.output.load, value_in(text, "result"))
+        return load(child.attempt, position, what, workflow.output.load, value_in(text, "result"), workflow.output)
     error = outcome.get("error") or {}
     failure = ChildFailedError(
         outcome["runId"], workflow.name, outcome["status"], error.get("type", ""), error.get("message", ""), position

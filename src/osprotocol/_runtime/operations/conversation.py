@@ -25,8 +25,9 @@ from osprotocol._store import messages
 from osprotocol._store.published import PUBLISHED
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.annex import notes_in
-from osprotocol._values.json import decode, encode
-from osprotocol._values.large import is_large, with_last_field
+from osprotocol._values.inspection.traversal import classes_in
+from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.large import is_large, large_value_in, with_last_field
 from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization.untyped import dump_undeclared
 from osprotocol.context import Call
@@ -100,6 +101,24 @@ class _ReceivedCall(Call[Any]):
             else:
                 attempt.stop_for_mismatch(Difference(f"call {number}", before, now, problem, {}))
                 raise Unwind
+        elif told == "replied" and _has_changed(earlier.value or "", text, value):
+            problem = f"The caller of {name!r} has received another reply than the code now gives"
+            attempt.claim.warn_once(f"{problem}. The first reply stands; compute it in a step to keep it.")
+
+
+def _has_changed(answer: str, text: str, value: Any) -> bool:
+    """Return whether a reply differs from a stored answer. The order of a set may differ in each process."""
+    has_sets = not classes_in(value).isdisjoint((set, frozenset))
+    if (large := large_value_in(answer)) is not None:
+        return not has_sets and large[0] != digest(text.encode())
+    before, now = decode(answer)["value"], decode(text)
+    return bool(_unordered(before) != _unordered(now) if has_sets else before != now)
+
+
+def _unordered(data: Any) -> Any:
+    if isinstance(data, dict):
+        return {key: _unordered(data[key]) for key in sorted(data)}
+    return sorted(map(_unordered, data), key=encode) if isinstance(data, list) else data
 
 
 def end_open_calls(attempt: Attempt) -> None:

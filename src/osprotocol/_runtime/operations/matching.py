@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar, cast
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
@@ -15,10 +15,13 @@ from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.marks import LOST
+from osprotocol._runtime.operations.changed_types import check_type
 from osprotocol._runtime.operations.lookups import fetch_now, fetched
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import ACCEPTED
 from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._values.large import expanded
+from osprotocol._values.serialization.codec import Codec
 
 T = TypeVar("T")
 D = TypeVar("D")
@@ -51,17 +54,22 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     raise Unwind
 
 
-def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D) -> T:
-    """Return stored data, decoded as its current type.
+def load(
+    attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D, declared: Codec[Any] | None = None
+) -> T:
+    """Return stored data, decoded as its current type. A `declared` type is compared with the one that wrote it.
 
     Raises:
         Unwind: it does not fit any more; the run is stopped before any further effect, and does not end.
     """
     try:
-        return codec(data)
+        value = codec(data)
     except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
         attempt.stop_for_mismatch(misfit(key, what, error))
         raise Unwind from None
+    if declared is not None and declared.has_classes:
+        check_type(attempt, key, declared, expanded(cast(str, data)), value)
+    return value
 
 
 async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: OperationCall) -> Recorded | None:

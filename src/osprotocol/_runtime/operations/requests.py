@@ -12,7 +12,7 @@ from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of, shown_digest
 from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
-from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.open_request import check_open_request_limit
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.request_checks import (
@@ -31,6 +31,7 @@ from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, shown
 from osprotocol._runtime.compat import first_release
@@ -38,6 +39,7 @@ from osprotocol._runtime.core.accounting import account_for_unread, may_be_unrea
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.operations.changed_types import check_type
 from osprotocol._runtime.operations.chapters import reuse_request
 from osprotocol._runtime.operations.lookups import fetch, fetched, find, look_up
 from osprotocol._runtime.operations.matching import check_recorded, load, take_reusable
@@ -48,12 +50,13 @@ from osprotocol._store import decisions, messages
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._text.changes import conversions_between, summary
-from osprotocol._values.annex import annex_for, annex_of, annex_of_field, notes_in
+from osprotocol._values.annex import LAST, PROVENANCE, annex_for, annex_of, annex_of_field, notes_in
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol.errors import (
     FencedError,
     InputExpiredError,
@@ -68,6 +71,7 @@ from osprotocol.protocol.request import Approval
 
 ACCEPT = "accept"
 _AS_GIVEN = "given"
+_READ_AS = "readAs"
 
 
 class _RequestCall(OperationCall):
@@ -193,6 +197,14 @@ class _RequestCall(OperationCall):
         return is_same and request.status not in ("open", "cancelled")
 
 
+def _require_format(attempt: Attempt, codec: Codec[Any], answer: str | bytes) -> None:
+    """Keep the workers from a run that would read an answer as something else than this type has."""
+    attempt.out.require_format_of(answer)
+    notes = notes_in(answer) if codec.has_classes and codec.prepare().members.rivals else {}
+    if PROVENANCE in notes and codec.read_members(answer, notes)[1]:
+        attempt.out.require_format(SAFE_RECOVERY)
+
+
 def _named(parts: dict[str, Any]) -> dict[str, Any]:
     return {path.replace("0", "text", 1).replace("1", "payload", 1): value for path, value in parts.items()}
 
@@ -248,6 +260,8 @@ class _ApprovalCall(_RequestCall):
         )
 
     def before_opening(self) -> None:
+        if self.editable is not None and self.shown:
+            self.attempt.out.require_format(format_of(self.shown, encode(self.editable.schema)))
         if isinstance(self.shown, WithFiles):
             self.attempt.worker.writer.expect_large()
 
@@ -348,11 +362,26 @@ class _InputCall(_RequestCall):
             return encode({"expired": True})
         answer = request.answer or "null"
         try:
-            self.codec.load(expanded(answer))
+            self.codec.load(data := expanded(answer))
         except InvalidValueError as error:
             self.reopen(request, error.problems)
             return None
-        return with_last_field(self.head_of_outcome(), answer)
+        head = self.head_of_outcome()
+        if data[-1:] in LAST:
+            _require_format(self.attempt, self.codec, data)
+        if self.codec.has_classes:
+            members = self.codec.prepare().members
+            head = f'{{"{_READ_AS}":{encode([members.checksum, members.rivals, members.keys_by_class])},{head[1:]}'
+        return with_last_field(head, answer)
+
+    def check_receiver(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
+        """Compare the type with the one that first read the answer. Earlier releases kept only a digest of it."""
+        recorded = self.attempt.replay.recorded.get(self.position)
+        if read_as is None and recorded and (recorded.digest or "").endswith(arguments_digest(self.rules, {})):
+            return
+        data, (checksum, rivals, keys) = value_in(outcome, "value"), read_as or ("", (), {})
+        receiver = provenance_of(data)._replace(checksum=checksum, rivals=rivals, keys_by_class=keys)
+        check_type(self.attempt, self.position, self.codec, data, value, receiver)
 
     def head_of_outcome(self) -> str:
         """Return the JSON of an outcome up to its value."""
@@ -498,7 +527,10 @@ async def _ask_value(branch: Branch, call: _InputCall) -> Any:
             first_release.restore_text(expired)
         expired.__osp_position__ = call.position  # type: ignore[attr-defined]
         raise expired
-    return load(attempt, call.position, f"answer to {prompt!r}", call.load, value)
+    loaded = load(attempt, call.position, f"answer to {prompt!r}", call.load, value)
+    if call.codec.has_classes:
+        call.check_receiver(value, outcome.get(_READ_AS), loaded[1] if isinstance(call, _WaitForCall) else loaded)
+    return loaded
 
 
 async def _ask(branch: Branch, call: _RequestCall) -> str:
@@ -671,6 +703,7 @@ async def ask_attention(
             try:
                 value = encode(answer["value"]) + annex_of_field(request.answer or "", "value")
                 result.load(value)
+                _require_format(attempt, result, value)
             except InvalidValueError as error:
                 attempt.residence.activate()
                 attempt.out.send(c.RefuseAnswer(attempt.claim.epoch, request.id, str(error)))

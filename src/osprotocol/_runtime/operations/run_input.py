@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._definition.parameters import Arguments
+from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._runtime.calls.compare import INPUT, Difference
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.operations.changed_types import check_type
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.signals import Unwind
+from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol.errors import InvalidValueError
 
 
@@ -20,21 +22,28 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
     """
     state, unknown = attempt.claim.state, dict[str, Any]()
 
-    def read(data: str | bytes) -> Arguments:
+    def read(data: str | bytes) -> tuple[Parameters, Arguments]:
         nonlocal stored, unknown
         parameters = attempt.claim.workflow.parameters  # resolves annotations, which may fail too
         try:
-            return parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(data)
+            return parameters, parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(
+                data
+            )
         except InvalidValueError as error:
+            if provenance_of(data).checksum and not parameters.has_unknown(error):
+                return parameters.lenient, parameters.lenient.load(data)
             rest = None if state.is_from_first_release else parameters.without_removed(data, error)
             if rest is None:
                 raise
             stored, unknown = rest
-            return parameters.load(stored)
+            return parameters, parameters.load(stored)
 
-    arguments = load(attempt, INPUT, "input of the run", read, stored)
-    if attempt.claim.workflow.parameters.has_records and not state.is_from_first_release:
-        unknown |= attempt.claim.workflow.parameters.ignored_fields(stored, arguments)
+    parameters, arguments = load(attempt, INPUT, "input of the run", read, stored)
+    if parameters.has_records and not state.is_from_first_release:
+        if provenance_of(stored).checksum:  # of any other, the unknown fields below say enough
+            codec, values = parameters.as_loaded(arguments)
+            check_type(attempt, INPUT, codec, stored, values)
+        unknown |= parameters.ignored_fields(stored, arguments)
     if unknown:
         _check_unknown_fields(attempt, unknown)
     return arguments

@@ -144,7 +144,8 @@ def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool =
     if may_have_read:
         note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
-        return load(call.attempt, call.position, f"result of step {call.name}", call.load, outcome.value or "null")
+        what = f"result of step {call.name}"
+        return load(call.attempt, call.position, what, call.load, outcome.value or "null", call.definition.result)
     raise failure_of(call, decode(outcome.value))
 
 

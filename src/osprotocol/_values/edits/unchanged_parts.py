@@ -10,6 +10,7 @@ from typing import Any, Final
 from osprotocol._values.annex import Notes, annex_for, annex_of, notes_in
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode
+from osprotocol._values.serialization.provenance import provenance_of
 
 _ALIGNED_ITEMS: Final = 500
 """Longer lists are compared by position: aligning them takes quadratic time."""
@@ -29,11 +30,12 @@ def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | No
 def with_notes_of(before: str | None, after: str) -> str:
     """The JSON of an edited value with the annex for its unchanged parts, such as the name of a time zone.
 
-    A value that has an annex of its own is returned as it is.
+    A value that has notes of its own, besides its classes, is returned as it is.
     """
-    if before is None or not annex_of(before) or annex_of(after):
+    classes = provenance_of(after).as_notes()
+    if before is None or not annex_of(before) or annex_of(after) != annex_for(classes):
         return after
-    return after.rstrip() + annex_for(_kept(decode(before), decode(after), notes_in(before)))
+    return after.rstrip() + annex_for(_kept(decode(before), decode(after), notes_in(before)) | classes)
 
 
 def zones_in(value: Any, notes: Notes) -> dict[str, str]:

@@ -20,7 +20,7 @@ from pydantic import ValidationError
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import LAST, Notes, annex_for, notes_in
+from osprotocol._values.annex import LAST, PROVENANCE, Notes, annex_for, notes_in
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.columns import without_collections
 from osprotocol._values.inspection.kinds import SCALARS, kind_of, parts_of
@@ -30,6 +30,7 @@ from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
+from osprotocol._values.serialization.provenance import Provenance, layout_of
 from osprotocol._values.serialization.restoration import FROM_TEXT, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.serialization.substitution import DICTS, replace_parts, with_dict_classes, with_plain_times
@@ -99,14 +100,15 @@ class Codec(Generic[T]):
         undeclared: the fields of the type that have no declared type themselves.
 
     Attributes:
+        has_classes: whether the type has a model or a dataclass; known after its first use.
         is_checked: whether `check` has nothing left to do.
     """
 
-    __slots__ = ("_compiled", "_is_exact", "_undeclared", "annotation", "is_checked", "what")
+    __slots__ = ("_compiled", "_is_exact", "_undeclared", "annotation", "has_classes", "is_checked", "what")
 
     def __init__(self, annotation: Any, what: str, *, is_exact: bool = False, undeclared: Collection[str] = ()) -> None:
         self.annotation, self.what = annotation, what
-        self.is_checked = annotation is Any
+        self.is_checked, self.has_classes = annotation is Any, False
         self._is_exact = is_exact or annotation in EXACT or annotation is bytes
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
@@ -122,6 +124,7 @@ class Codec(Generic[T]):
                 self._compiled = compiled_type(self.annotation)
             except UnsupportedTypeError as error:
                 raise self._unsupported(str(error)) from None
+            self.has_classes = self._compiled.has_classes
         return self._compiled
 
     def check(self) -> None:
@@ -178,6 +181,8 @@ class Codec(Generic[T]):
                 value = from_json(data)
             except ValueError as error:
                 raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
+        elif notes and PROVENANCE in notes and self.prepare().members.rivals:
+            value = self._restoring(self.read_members, data, notes)[0]
         else:
             compiled = self._compiled or self.prepare()
             try:
@@ -186,9 +191,18 @@ class Codec(Generic[T]):
                 raise InvalidValueError(self.what, problems_of(error)) from None
         return self._restoring(restore, value, notes) if notes else value  # type: ignore[no-any-return]
 
+    def read_members(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
+        """As `CompiledType.read`, for a value with a provenance."""
+        try:
+            return self.prepare().read(data, Provenance(*notes[PROVENANCE]), is_exact="exact" in notes)
+        except ValidationError as error:
+            raise InvalidValueError(self.what, problems_of(error)) from None
+
     def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
         try:
             return function(*arguments)
+        except InvalidValueError:
+            raise
         except _RESTORE_ERRORS as error:
             raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
 
@@ -296,8 +310,15 @@ class Codec(Generic[T]):
         if len(data) > 2 * limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
         read = from_json if compiled is None else (compiled.exact if way.is_exact else compiled.usual).validate_json
+        written = self._provenance(value, way) if self.has_classes else None
         try:
-            back = read(data)
+            if compiled and written and compiled.members.rivals:
+                if compiled.has_serializers and compiled.is_rearranged(value, data, written):
+                    written = Provenance()
+                back, is_needed = compiled.read(data, written, is_exact=way.is_exact)
+                written = written._replace(is_needed=is_needed)
+            else:
+                back = read(data)
         except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
             raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
         is_simple = compiled is not None and compiled.is_simple and classes.isdisjoint(DICTS)
@@ -315,7 +336,14 @@ class Codec(Generic[T]):
         if trip.problems:
             raise InvalidValueError(self.what, (trip.problems[0],))
         back = self._restoring(restore, back, notes)
+        notes |= written.as_notes() if written else {}
         return _Checked(data, back, notes | {"exact": True} if way.is_exact else notes, trip.losses, trip.changes)
+
+    def _provenance(self, value: Any, way: _Way) -> Provenance:
+        members, layout = self.prepare().members, layout_of(value)
+        text, irregular = repr(layout), members.keys_by_class if way.exclude_unset else members.irregular
+        keys = {name: members.keys_by_class[name] for name in irregular if f"'{name}'" in text}
+        return Provenance(layout, members.checksum, [one for one in members.rivals if f"'{one}'" in text], False, keys)
 
     def _unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
         path, why = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))

@@ -12,16 +12,26 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache, cached_property, lru_cache, partial
 from types import SimpleNamespace
 from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_hints
 
-from pydantic_core import CoreConfig, SchemaSerializer, SchemaValidator, core_schema, to_json
+from pydantic_core import (
+    CoreConfig,
+    SchemaSerializer,
+    SchemaValidator,
+    ValidationError,
+    core_schema,
+    from_json,
+    to_json,
+)
 from typing_extensions import TypedDict
 
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.annotations import names_in_fields
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
+from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol._values.serialization.core_schemas import (
     INNER,
@@ -39,6 +49,8 @@ from osprotocol._values.serialization.core_schemas import (
     wrapped,
 )
 from osprotocol._values.serialization.json_schema import json_schema
+from osprotocol._values.serialization.members import TAG, Members, with_tags
+from osprotocol._values.serialization.provenance import Provenance, layout_of
 from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
@@ -70,6 +82,7 @@ class CompiledType:
         obstacle: why no value can be stored, although the type can validate one; else None.
         is_simple: whether a value that comes back equal is the same in every way.
         is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
+        has_classes: whether it has a model or a dataclass.
         has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
         has_own_json: whether a field's JSON is not simply that of its value.
         has_serializers: whether a function writes a part.
@@ -91,6 +104,7 @@ class CompiledType:
         self._config = cast(CoreConfig, {key: config[key] for key in config.keys() & CoreConfig.__annotations__.keys()})
         self._check(self.schema, is_always=True, is_lenient=False, seen=set())
         adapted = self._adapted(self.schema, "usual", None)
+        self.has_classes, self._tagged = bool(self._classes), cache(self._compile_tagged)
         if adapted is self.schema and adapter is not None:
             self.usual: Any = adapter.validator
             self.serializer: SchemaSerializer = adapter.serializer
@@ -112,6 +126,37 @@ class CompiledType:
     def lazy(self) -> SchemaValidator:
         """Validates Python data that has iterators. It reads them within `allowance`, and only for a collection."""
         return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "lazy", None)))
+
+    @cached_property
+    def members(self) -> Members:
+        """Its models and dataclasses."""
+        return Members(self.schema)
+
+    def read(self, data: str | bytes, written: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
+        """Read JSON, each member of a union as the class that was written. Also returns whether that took tags."""
+        guessed = None
+        with suppress(ValidationError):
+            value = (self.exact if is_exact else self.usual).validate_json(data)
+            if (guessed := layout_of(value)) == written.layout:
+                return value, False
+        tree = from_json(data)
+        self.members.tag(tree, written)
+        if TAG.encode() not in (tagged := to_json(tree)) and guessed is not None:
+            return value, False
+        named = self._tagged("exact" if is_exact else "usual").validate_json(tagged)
+        return (value, False) if layout_of(named) == guessed else (named, True)
+
+    def is_rearranged(self, value: Any, data: bytes, written: Provenance) -> bool:
+        """Whether a serializer has moved the records of a value, as by sorting a set, so that its layout is wrong."""
+        if classes_in(value).isdisjoint((set, frozenset)):
+            return False  # any other order is part of the value, and is compared
+        self.members.tag(tree := from_json(data), written)
+        with suppress(ValueError, TypeError):
+            return bool(self._tagged("usual").validate_json(to_json(tree)) != value)
+        return True
+
+    def _compile_tagged(self, purpose: Purpose) -> Any:
+        return self._compile(SchemaValidator, with_tags(self._adapted(self.schema, purpose, None)))
 
     def _compile(self, kind: Any, schema: Node) -> Any:
         # pydantic takes the compiled forms of a complete class and ignores its part of the schema.

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
-from typing import Any, TypeAlias
+from contextlib import suppress
+from itertools import chain, islice, repeat
+from typing import Any, NamedTuple, TypeAlias
 
+from pydantic import RootModel
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.annex import without_annex
+from osprotocol._values.annex import annex_for, without_annex
+from osprotocol._values.inspection.kinds import parts_of
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.members import Members
+from osprotocol._values.serialization.provenance import Provenance, name_of, provenance_of
 from osprotocol.errors import OSProtocolError
 
 _Field: TypeAlias = tuple[dict[str, Any], str]
@@ -21,7 +26,7 @@ _PROBE = {"no type expects this": [[0]]}
 
 def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]:
     """By path, the stored values that have no effect on the `value` that was loaded from `data`."""
-    stored = without_annex(data)
+    stored, annex = without_annex(data), annex_for(provenance_of(data).as_notes())
     try:
         written = _written(codec, stored) if codec.prepare().has_iterables else codec.write(value)
     except OSProtocolError:
@@ -32,8 +37,64 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
     for path, (holder, key) in _missing(tree, from_json(written), "$"):
         if path not in missing or missing[path][0][key] is None:
             missing[path] = holder, key
-    unread = (item for item in islice(missing.items(), _MOST_FIELDS) if not _is_read(codec, tree, *item[1]))
+    unread = (item for item in islice(missing.items(), _MOST_FIELDS) if not _is_read(codec, tree, *item[1], annex))
     return {path: holder[key] for path, (holder, key) in unread}
+
+
+class Rename(NamedTuple):
+    """Stored fields that the class `owner` ignores, beside fields of it that took their defaults."""
+
+    owner: str
+    lost: list[str]
+    keys_by_defaulted: dict[str, list[str]]
+    is_proven: bool
+
+
+def renamed_fields(
+    codec: Codec[Any], data: str | bytes, value: Any, written: Provenance, *, is_received: bool
+) -> Iterator[Rename]:
+    """What looks like a rename in a `value` that was loaded from `data`. The keys of received JSON prove nothing."""
+    compiled, tree, annex = codec.prepare(), from_json(data), annex_for(written.as_notes())
+    with suppress(OSProtocolError):
+        if not compiled.has_iterables and from_json(codec.write(value)) == tree:
+            return
+    members, before, seen = compiled.members, written.keys_by_class, set[Any]()
+    of_removed = [key for name, keys in before.items() if name not in members.keys_by_class for key in keys]
+    for record, stored in _records(members, value, tree):
+        cls, keys = type(record), tuple(stored)
+        if (form := (cls, keys, tuple(one is None for one in stored.values()))) in seen:
+            continue
+        seen.add(form)
+        name, fields = name_of(cls), members.fields_by_class[cls]
+        known = before.get(name, (is_received and of_removed) or None)
+        is_proven = bool(written.checksum) and (known is not None or not is_received)
+        old, extras = set(keys if known is None else known), getattr(record, "__pydantic_extra__", None) or ()
+        lost = sorted(old.intersection(keys).difference(*(one.keys for one in fields.values())))
+        lost = [key for key in lost if is_proven or not hasattr(record, key)]  # it may be computed, or an extra
+        defaulted = {
+            field: one.keys
+            for field, one in fields.items()
+            if one.schema["type"] == "default" and old.union(keys).isdisjoint(one.keys)
+        }
+        valued = (key for key in lost if stored[key] is not None)
+        if defaulted and any(key in extras or not _is_read(codec, tree, stored, key, annex) for key in valued):
+            yield Rename(name, lost, defaulted, is_proven)
+
+
+def _records(members: Members, value: Any, data: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
+    """The models and dataclasses in a value, each with the object that it was read from."""
+    if isinstance(value, RootModel):
+        yield from _records(members, value.root, data)
+    elif isinstance(data, dict) and type(value) in members.fields_by_class:
+        yield value, data
+        for name, field in members.fields_by_class[type(value)].items():
+            yield from _records(
+                members, getattr(value, name, None), next(filter(None, map(data.get, field.keys)), None)
+            )
+    elif isinstance(data, dict | list):
+        in_order = chain(data.values() if isinstance(data, dict) else data, repeat(None))
+        for (key, part), inner in zip(parts_of(value), in_order, strict=False):
+            yield from _records(members, part, data.get(key, inner) if isinstance(data, dict) else inner)
 
 
 def _missing(stored: Any, written: Any, path: str) -> Iterator[tuple[str, _Field]]:
@@ -48,11 +109,11 @@ def _missing(stored: Any, written: Any, path: str) -> Iterator[tuple[str, _Field
             yield from _missing(part, other, f"{path}[]")
 
 
-def _is_read(codec: Codec[Any], tree: Any, holder: dict[str, Any], key: str) -> bool:
+def _is_read(codec: Codec[Any], tree: Any, holder: dict[str, Any], key: str, annex: str) -> bool:
     """Whether an alias or a validator reads a field under another name: then another value in it has an effect."""
-    original, value = to_json(tree), holder[key]
+    original, value = to_json(tree) + annex.encode(), holder[key]
     holder[key] = _PROBE
-    probed = to_json(tree)
+    probed = to_json(tree) + annex.encode()
     holder[key] = value
     try:
         usual = _written(codec, original)

@@ -20,6 +20,7 @@ The notes on a value are an object. Stored values have these keys, so their mean
     numpy    the dtype of a scalar
     pandas   the class of a scalar, its nanoseconds and its unit
     exact    only on the whole value: it must be read with `CompiledType.exact`
+    of       only on the whole value: its `Provenance`
     given    only on the outcome of an approval: the code gets untouched fields as it gave them
     secrets  only on a payload: a JSON Schema that marks what its classes declare as secret
 
@@ -43,7 +44,7 @@ from zoneinfo import ZoneInfo
 from pydantic import BaseModel
 from pydantic_core import to_json
 
-from osprotocol._values.annex import Notes, notes_in
+from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
 from osprotocol._values.iterators import Drained, Restored
@@ -85,10 +86,10 @@ def class_note(cls: type, read: type) -> Notes:
     return {} if name is None else {"as": name}
 
 
-def is_too_new_for_0_2(data: bytes) -> bool:
-    """Whether a stored value has a note that names one of `FROM_TEXT`."""
-    notes = to_json(notes_in(data))
-    return any(b'"as":"%b"' % cls.__name__.encode() in notes for cls in FROM_TEXT)
+def is_too_new_for_0_2(notes: Notes) -> bool:
+    """Whether a note is ``binary`` or ``own``, or names one of `FROM_TEXT`."""
+    marks = '"binary":true', '"own":{', *(f'"as":"{cls.__name__}"' for cls in FROM_TEXT)
+    return any(map(to_json(notes).decode().__contains__, marks))
 
 
 def details_of(value: Any) -> Notes:

@@ -30,6 +30,7 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_of_masks, schema_with_secrets
 from osprotocol._values.serialization.losses import warn_of_losses
+from osprotocol._values.serialization.provenance import Provenance, declared_fields, layout_of, name_of
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
@@ -76,12 +77,17 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         exact = {"exact": True} if "init" in reasons or (by_name and reasons) else {}
         own: _Own = {}
         warn_of_losses(what, list(_losses(value, writable, role, bool(exact), own)))
-        annex = annex_for(_notes(writable, own) | exact)
+        annex = annex_for(_notes(writable, own) | exact | _provenance(writable, classes).as_notes())
     if (size := len(data) + len(annex)) > (limit := getattr(limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
     if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
         annex = annex_for(notes_in(annex) | {SECRETS: schema_of_masks(masked(value, from_json(data)))})
     return data.decode() + annex
+
+
+def _provenance(value: Any, classes: set[type]) -> Provenance:
+    bases = {name_of(cls): [name_of(one) for one in cls.__mro__[1:] if declared_fields(one)] for cls in classes}
+    return Provenance(layout_of(value), bases_by_class={name: bases[name] for name in sorted(bases) if bases[name]})
 
 
 def dump_undeclared(value: Any, what: str, role: Literal["reply", "shown"]) -> str:
@@ -160,7 +166,11 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own
         return None
     try:
         compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
-        back = restore((compiled.exact if is_exact else compiled.usual).validate_json(data), _notes(writable, own))
+        if compiled.members.rivals:
+            back = compiled.read(data, Provenance(layout_of(writable)), is_exact=is_exact)[0]
+        else:
+            back = (compiled.exact if is_exact else compiled.usual).validate_json(data)
+        back = restore(back, _notes(writable, own))
         if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
             back = replace_parts(back, lambda cls: cls is dict, _as_document, role)
         trip = RoundTrip(compiled.excluded)

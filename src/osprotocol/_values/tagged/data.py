@@ -40,6 +40,7 @@ from osprotocol._values.inspection.kinds import (
 from osprotocol._values.json import decode, encode
 from osprotocol._values.problems import find_problem
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.provenance import comparable
 from osprotocol._values.tagged import http_messages
 from osprotocol.errors import OSProtocolError
 
@@ -214,6 +215,7 @@ def _by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     is_secret = hasattr(value, "get_secret_value")
     if type(back) is not cls or canonical(back) != canonical(value) or (is_secret and back != value):
         raise UnstorableError(value)
+    text = comparable(text)
     # As data where that keeps all of it, so that secrets in it are redacted like any others.
     is_plain = encode(data := decode(text)) == text.decode()
     return {TYPE: name_of(cls), "value": data} if is_plain else {TYPE: name_of(cls), "json": text.decode()}

@@ -1,0 +1,168 @@
+"""The models and dataclasses that a type declares, and which member of a union reads a stored record."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple, TypeAlias
+from zlib import crc32
+
+from pydantic_core import core_schema, to_json
+
+from osprotocol._values.serialization.core_schemas import INNER, Node, is_node, nodes_in, paths_for, wrapped
+from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Provenance, name_of
+
+_Place: TypeAlias = tuple[Any, list[Node]]
+"""A part of JSON data, and the schemas that may read it."""
+
+TAG: Final = "$osprotocol class"
+"""The key that names the class of an object while it is read. It is never stored."""
+_READ: Final = [key for key in INNER if key != "serialization"]
+_CLASSES: Final = ("model", "dataclass")
+_OBJECTS: Final = (*_CLASSES, "typed-dict", "dict", "any")
+
+
+class Field(NamedTuple):
+    """The keys in JSON by which a field is read, and its schema."""
+
+    keys: list[str]
+    schema: Node
+
+
+class Members:
+    """What a core schema says of its records.
+
+    Attributes:
+        keys_by_class: the keys in JSON that the classes of each name read.
+        irregular: the classes whose JSON may have other keys than one for each field.
+        rivals: the classes that have an alternative in a union.
+        checksum: changes with the names of classes, fields and rivals.
+    """
+
+    def __init__(self, schema: Node) -> None:
+        nodes = list(_all_nodes(schema))
+        self._schema, self._by_ref = schema, {one["ref"]: one for one in nodes if "ref" in one}
+        self.fields_by_class = {one["cls"]: _fields(one) for one in nodes if _name(one)}
+        self.keys_by_class: dict[str, list[str]] = {}
+        for cls, fields in self.fields_by_class.items():
+            self.keys_by_class.setdefault(name_of(cls), []).extend(key for one in fields.values() for key in one.keys)
+        self.irregular = sorted({_name(one) for one in nodes if _name(one) and _is_irregular(one)})
+        unions = [one for one in nodes if one.get("type") == "union"]
+        self.rivals = sorted({name for one in unions for name in self._rivals([one], set())} - {""})
+        self.checksum = f"{crc32(to_json([sorted(self.keys_by_class.items()), self.rivals])):x}"
+
+    def _choices(self, nodes: Iterable[Node]) -> Iterator[Node]:
+        """The schemas behind unions, references, defaults and validators."""
+        for node in nodes:
+            inner = [node.get(key) for key in ("schema", "choices", "lax_schema", "json_schema")]
+            if "schema_ref" in node:
+                inner = [self._by_ref[node["schema_ref"]]]
+            yield from self._choices(nodes_in(inner)) if any(inner) and not _name(node) else (node,)
+
+    def _rivals(self, nodes: Iterable[Node], seen: set[int]) -> Iterator[str]:
+        choices = [one for one in self._choices(nodes) if id(one) not in seen]
+        if sum(one["type"] in _OBJECTS for one in choices) > 1:
+            yield from map(_name, choices)
+        for key in ("items_schema", "values_schema") if len(choices) > 1 else ():  # as in list[A] | list[B]
+            yield from self._rivals(nodes_in([one.get(key) for one in choices]), seen | set(map(id, choices)))
+
+    def tag(self, data: Any, written: Provenance) -> list[str]:
+        """Name their classes in the objects of JSON data, for `with_tags`. Returns those that a union would guess."""
+        return sorted(set(self._tag([(data, [self._schema])], written.layout, written)))
+
+    def _tag(self, places: list[_Place], layout: Mapping[str, Any], written: Provenance) -> Iterator[str]:
+        labels, order = list(layout), layout.get(ORDER, [0] * len(places))
+        if not layout or len(order) != len(places):
+            return  # a serializer of the user's has written something else
+        below = defaultdict[tuple[str, str], list[_Place]](list)
+        for (data, nodes), at in zip(places, order, strict=True):
+            label, choices = labels[at], list(self._choices(nodes))
+            if label == ITEMS and isinstance(data, dict | list):
+                parts = data.items() if isinstance(data, dict) else enumerate(data)
+                below[label, ""] += [(part, self._part(choices, {}, key)[1]) for key, part in parts]
+            elif label not in (ITEMS, ORDER) and isinstance(data, dict):
+                names, own = list(map(_name, choices)), (label, *written.bases_by_class.get(label, ()))
+                if name := next(filter(names.__contains__, own), None):
+                    data[TAG], choices = name, [one for one in choices if _name(one) == name]
+                elif label != KEYS and any(names) and not self._has_literal_tag(choices, data):
+                    is_among_rivals = any(one in self.rivals for one in names) and sum(map(bool, names)) > 1
+                    yield from (one for one in own if is_among_rivals or one in written.rivals)
+                for key in layout[label]:
+                    below[label, key].append(self._part(choices, data, key))
+        for (label, key), inner in below.items():
+            yield from self._tag(inner, layout[label] if label == ITEMS else layout[label][key], written)
+
+    def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _Place:
+        keys, nodes = [key], list[Node]()
+        for one in choices:
+            if _name(one) or one["type"] == "typed-dict":
+                for field in (self.fields_by_class.get(one.get("cls")) or _fields(one)).values():
+                    if key in field.keys:
+                        keys, nodes = keys + field.keys, [*nodes, field.schema]
+            elif isinstance(key, int):
+                items = list(nodes_in(one.get("items_schema")))
+                nodes += items[key : key + 1] or items[-1:]
+            else:
+                nodes += nodes_in(one.get("values_schema"))
+        return next((data[one] for one in keys if one in data), None), nodes
+
+    def _has_literal_tag(self, choices: list[Node], data: dict[str, Any]) -> bool:
+        """Whether the data has the constants of just one member, so that the name of its class does not matter."""
+        matches = 0
+        for fields in (self.fields_by_class[one["cls"]] for one in choices if _name(one)):
+            constants = [
+                any(data.get(key) == node["expected"][0] for key in field.keys)
+                for field in fields.values()
+                for node in self._choices([field.schema])
+                if len(node.get("expected", ())) == 1
+            ]
+            matches += bool(constants) and all(constants)
+        return matches == 1
+
+
+def with_tags(part: Any) -> Any:
+    """A schema in which an object with a `TAG` fits only that class. It still reads by the rules of JSON."""
+    if not isinstance(part, dict):
+        return type(part)(map(with_tags, part)) if isinstance(part, list | tuple) else part
+    node = part | {key: with_tags(part[key]) for key in part if key in _READ or not is_node(part)}
+    if node.get("type") not in _OBJECTS or node.get("root_model"):
+        return node
+    name = _name(node)
+
+    def untagged(data: Any) -> bytes:
+        if isinstance(data, dict) and (tag := (data := dict(data)).pop(TAG, name)) != name:
+            raise ValueError(f"was written as a {tag}")
+        return to_json(data)
+
+    return wrapped(
+        node, lambda own: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(own))
+    )
+
+
+def _name(node: Node) -> str:
+    return name_of(node["cls"]) if node.get("type") in _CLASSES and not node.get("root_model") else ""
+
+
+def _all_nodes(part: Any) -> Iterator[Node]:
+    for node in nodes_in(part):
+        yield node
+        yield from _all_nodes([node.get(key) for key in _READ])
+
+
+def _field_list(record: Node) -> Node:
+    return next((one for one in _all_nodes(record) if "fields" in one and not _name(one)), {"fields": {}})
+
+
+def _fields(record: Node) -> dict[str, Field]:
+    given = _field_list(record)["fields"]
+    return {
+        name: Field([path[0] for path in paths_for(name, field, record.get("config", {}))["all"]], field["schema"])
+        for name, field in (given.items() if isinstance(given, dict) else ((one["name"], one) for one in given))
+    }
+
+
+def _is_irregular(record: Node) -> bool:
+    listed, marks = _field_list(record), ("serialization_exclude", "serialization_exclude_if", "init_only")
+    omits = any(field.get(mark) for field in nodes_in(listed["fields"]) for mark in marks)
+    has_extras = record.get("config", {}).get("extra_fields_behavior") == "allow"
+    return omits or has_extras or "serialization" in record or bool(listed.get("computed_fields"))

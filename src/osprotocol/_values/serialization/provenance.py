@@ -1,0 +1,124 @@
+"""The note on which classes wrote a value. JSON alone cannot tell two members of a union apart, or show a rename.
+
+A *layout* says where records are. It describes a column of values, so a long list needs no more than one item does:
+
+    NAME  for the records of that class, the layouts of the fields that hold further records
+    .     the same for the keys of a small outermost dict, such as the parameters of a workflow
+    *     the layout of the items of all other containers, one container after the other
+    ?     in a mixed column, which of the keys above each value has, by position; -1 for none
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from itertools import compress, repeat
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from pydantic import RootModel
+
+from osprotocol._values.annex import PROVENANCE, Notes, annex_for, annex_of, notes_in
+from osprotocol._values.inspection.columns import address, flat
+from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
+
+Layout: TypeAlias = dict[str, Any]
+
+KEYS: Final = "."
+ITEMS: Final = "*"
+ORDER: Final = "?"
+_MOST_KEYS: Final = 32
+
+
+class Provenance(NamedTuple):
+    """It is stored as a list, without the empty parts at its end.
+
+    Attributes:
+        checksum: of the classes and fields of the declared type; empty if a sender wrote the value without one.
+        rivals: the classes that had an alternative in a union of that type.
+        is_needed: without the layout, that type would read another class.
+        keys_by_class: the keys that a class read, where the JSON may have others.
+        bases_by_class: those of a sender's classes, nearest first.
+    """
+
+    layout: Mapping[str, Any] = {}
+    checksum: str = ""
+    rivals: Sequence[str] = ()
+    is_needed: bool = False
+    keys_by_class: Mapping[str, Sequence[str]] = {}
+    bases_by_class: Mapping[str, Sequence[str]] = {}
+
+    def as_notes(self) -> Notes:
+        """The notes that store it; empty for a value without records."""
+        return {PROVENANCE: self[: max(compress(range(len(self)), self)) + 1]} if self.layout else {}
+
+
+def provenance_of(text: str | bytes) -> Provenance:
+    """That of a stored value; empty if it has none. Whoever loads the value reports a damaged annex."""
+    with suppress(ValueError, TypeError):
+        return Provenance(*notes_in(text).get(PROVENANCE, ()))
+    return Provenance()
+
+
+def comparable(data: bytes) -> bytes:
+    """A stored value as digests cover it: as 0.3.0 wrote it, and with its layout only if that decides a class."""
+    notes = notes_in(data) if annex_of(data) else {}
+    if PROVENANCE not in notes:
+        return data
+    if (written := Provenance(*notes.pop(PROVENANCE))).is_needed:
+        notes |= Provenance(written.layout, is_needed=True).as_notes()
+    return data.rstrip() + annex_for(notes).encode()
+
+
+def name_of(cls: type) -> str:
+    """The stored name of a class: without its module, its function and its type arguments."""
+    return cls.__qualname__.partition("[")[0].rpartition("<locals>.")[2]
+
+
+def declared_fields(cls: type) -> Mapping[str, Any] | None:
+    """The fields of a model or a dataclass; None for any other class."""
+    return getattr(cls, "__pydantic_fields__", getattr(cls, "__dataclass_fields__", None))
+
+
+def layout_of(value: Any) -> Layout:
+    """The layout of a value; empty if it has no records."""
+    if type(value) is dict and len(value) <= _MOST_KEYS and {str}.issuperset(map(type, value)):
+        found = {key: inner for key, part in value.items() if (inner := _layout([part], frozenset()))}
+        return {KEYS: found} if found else {}
+    return _layout([value], frozenset())
+
+
+@lru_cache(maxsize=1_024)
+def _label(cls: type) -> str:
+    kind = kind_of_class(cls)
+    if kind in ("sequence", "set", "mapping"):
+        return ITEMS
+    return name_of(cls) if kind == "record" and declared_fields(cls) is not None else ""
+
+
+def _layout(values: list[Any], above: frozenset[int]) -> Layout:
+    classes = set(map(type, values)) - SCALARS
+    if any(map(issubclass, classes, repeat(RootModel))):
+        return _layout([one.root if isinstance(one, RootModel) else one for one in values], above)
+    label_by_class, layout = dict(zip(classes, map(_label, classes), strict=True)), Layout()
+    if not any(label_by_class.values()):
+        return layout
+    labels = list(map(label_by_class.get, map(type, values), repeat("")))
+    for label in sorted(set(label_by_class.values()) - {""}):
+        group = list(compress(values, map(label.__eq__, labels)))
+        ids, own = frozenset(map(address, filter(None, group) if label == ITEMS else group)), set(map(type, group))
+        if not above.isdisjoint(ids):
+            continue  # it contains itself, in a field that is not written
+        if label != ITEMS:
+            layout[label] = {}
+            for name in sorted(set(flat(filter(None, map(declared_fields, own))))):
+                column = list(map(getattr, group, repeat(name), repeat(None)))
+                if not SCALARS.issuperset(map(type, column)) and (inner := _layout(column, above | ids)):
+                    layout[label][name] = inner
+            continue
+        mappings = {cls for cls in own if kind_of_class(cls) == "mapping"}
+        if inner := _layout(flat([one.values() if type(one) in mappings else one for one in group]), above | ids):
+            layout[ITEMS] = inner
+    if layout and len(set(label_by_class.values())) > 1:
+        layout[ORDER] = list(map({label: at for at, label in enumerate(layout)}.get, labels, repeat(-1)))
+    return layout
