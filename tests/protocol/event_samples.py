@@ -392,6 +392,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "value": "the answer, the message, or the approved payload if approvers could change it",
                 "expired": "true if none came in time",
                 "message": "the number of a call",
+                "readAs": "the classes and fields of the type that read the value; a replay compares them",
                 "approved, reason, approvedBy, timestamp, outcome, responses, runId": "of an approval",
             },
             {"key": "5", "name": "input", "data": {"expired": False, "value": "A title"}},

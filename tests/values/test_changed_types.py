@@ -233,7 +233,7 @@ async def test_a_large_value_keeps_its_members(route):
 @pytest.mark.parametrize("route", ["input", "message", "call", "answer"])
 async def test_a_member_keeps_its_class_over_http(route):
     async with site() as here:
-        run = await started(here.client(), route, Order, W)
+        run = await started(here.client, route, Order, W)
         await run.send("end")
         assert await run.result == repr(W)
 

@@ -56,4 +56,7 @@ def _difference(key: str, what: str, rename: Rename) -> Difference:
         f"apply. If you renamed a field, declare it as {lines}"
     )
     recorded, asked = f"a {rename.owner} with {old}", f"a {rename.owner} with {new}"
-    return Difference(key, recorded, asked, text, {}, (RENAME, digest(f"{recorded} {asked}".encode())))
+    problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]
+    return Difference(
+        key, recorded, asked, text, {"problems": problems}, (RENAME, digest(f"{recorded} {asked}".encode()))
+    )

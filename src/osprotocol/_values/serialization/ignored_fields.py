@@ -44,6 +44,7 @@ def ignored_fields(codec: Codec[Any], data: bytes, value: Any) -> dict[str, Any]
 class Rename(NamedTuple):
     """Stored fields that the class `owner` ignores, beside fields of it that took their defaults."""
 
+    path: str
     owner: str
     lost: list[str]
     keys_by_defaulted: dict[str, list[str]]
@@ -60,7 +61,7 @@ def renamed_fields(
             return
     members, before, seen = compiled.members, written.keys_by_class, set[Any]()
     of_removed = [key for name, keys in before.items() if name not in members.keys_by_class for key in keys]
-    for record, stored in _records(members, value, tree):
+    for path, record, stored in _records(members, value, tree, "$"):
         cls, keys = type(record), tuple(stored)
         if (form := (cls, keys, tuple(one is None for one in stored.values()))) in seen:
             continue
@@ -78,23 +79,27 @@ def renamed_fields(
         }
         valued = (key for key in lost if stored[key] is not None)
         if defaulted and any(key in extras or not _is_read(codec, tree, stored, key, annex) for key in valued):
-            yield Rename(name, lost, defaulted, is_proven)
+            yield Rename(path, name, lost, defaulted, is_proven)
 
 
-def _records(members: Members, value: Any, data: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
+def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
     """The models and dataclasses in a value, each with the object that it was read from."""
     if isinstance(value, RootModel):
-        yield from _records(members, value.root, data)
+        yield from _records(members, value.root, data, path)
     elif isinstance(data, dict) and type(value) in members.fields_by_class:
-        yield value, data
+        yield path, value, data
         for name, field in members.fields_by_class[type(value)].items():
             yield from _records(
-                members, getattr(value, name, None), next(filter(None, map(data.get, field.keys)), None)
+                members,
+                getattr(value, name, None),
+                next(filter(None, map(data.get, field.keys)), None),
+                f"{path}.{name}",
             )
     elif isinstance(data, dict | list):
         in_order = chain(data.values() if isinstance(data, dict) else data, repeat(None))
         for (key, part), inner in zip(parts_of(value), in_order, strict=False):
-            yield from _records(members, part, data.get(key, inner) if isinstance(data, dict) else inner)
+            stored, step = (data.get(key, inner), f".{key}") if isinstance(data, dict) else (inner, "[]")
+            yield from _records(members, part, stored, path + step)
 
 
 def _missing(stored: Any, written: Any, path: str) -> Iterator[tuple[str, _Field]]:
