@@ -234,22 +234,18 @@ async def side_by_side(run):
 
 @suite.program("Agents side by side, and prompts with the time", lambda prompt: prompt.users[0], parallel=True)
 async def pool_of_workers(run):
-    """Without keys, workers can take each other's jobs once all jobs have a record."""
-    answers = await _pool(run, lambda call, key: call, swaps=Path("finished").exists())
-    Path("finished").touch()
-    return answers
+    """On replay, the workers take each other's jobs."""
+    return await _pool(run, lambda call, key: call)
 
 
 @suite.program("Agents side by side, and prompts with the time", lambda prompt: prompt.users[0], parallel=True)
 async def pool_of_workers_with_keys(run):
-    """With keys, also after a kill in the middle of a job."""
-    is_replay = Path("begun").exists()
+    return await _pool(run, run.host)
+
+
+async def _pool(run, host):
+    answers, jobs, is_replay = {}, list("abc"), Path("begun").exists()
     Path("begun").touch()
-    return await _pool(run, run.host, swaps=is_replay)
-
-
-async def _pool(run, host, swaps):
-    answers, jobs = {}, list("abc")
 
     async def work(is_late):
         if is_late:
@@ -259,7 +255,7 @@ async def _pool(run, host, swaps):
             answers[job] = (await host(ask(run, clerk(), job), key=job)).final_output
 
     async def pool():
-        await asyncio.gather(work(swaps), work(False))
+        await asyncio.gather(work(is_replay), work(False))
 
     await run.host(pool())
     return sorted(answers.items())

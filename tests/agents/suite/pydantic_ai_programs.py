@@ -476,19 +476,15 @@ _pool_program = suite.program(
 
 @_pool_program
 async def pool_of_workers(run):
-    """Without keys, workers can take each other's jobs once all jobs have a record."""
-    answers = await _pool(run, lambda call, key: call, swaps=Path("finished").exists())
-    Path("finished").touch()
-    return answers
+    return await _pool(run, lambda call, key: call)
 
 
 @_pool_program
 async def pool_of_workers_with_keys(run):
-    """With keys, also after a kill in the middle of a job."""
-    return await _pool(run, run.host, swaps=not is_first_pass())
+    return await _pool(run, run.host)
 
 
-async def _pool(run, host, swaps):
+async def _pool(run, host):
     agent, answers = agent_of(run), []
 
     async def work(jobs, is_late):
@@ -503,7 +499,7 @@ async def _pool(run, host, swaps):
         for job in "abcd":
             jobs.put_nowait(job)
         async with asyncio.TaskGroup() as group:
-            group.create_task(work(jobs, is_late=swaps))
+            group.create_task(work(jobs, is_late=not is_first_pass()))
             group.create_task(work(jobs, is_late=False))
 
     await run.host(pool())

@@ -68,7 +68,7 @@ class Hosted:
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
-        self._swaps = Swaps(attempt.replay, self._position)
+        self._swaps = Swaps(self.numbering.stored.patches, self._position)
         self._withdrawn: dict[Branch, Straggler] = {}
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()

@@ -16,6 +16,7 @@ from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
+from osprotocol._runtime.hosting.stored import Stored
 from osprotocol._runtime.hosting.twins import MixedUpError, Twins
 from osprotocol._runtime.marks import Mark, Subject, short_digest, subject_of
 from osprotocol._runtime.records import Recorded
@@ -47,6 +48,7 @@ class Numbering:
     def __init__(self, attempt: Attempt, position: str) -> None:
         self._attempt, self.position = attempt, position
         self._twins: dict[str, Twins] = {}
+        self.stored = attempt.local(Stored).read(attempt)
         self.root = Lineage(attempt.caller.scope, set())
 
     @property
@@ -59,7 +61,14 @@ class Numbering:
         subject = subject_of_next.get()
         if subject is None and name == "ctx.host" and arguments[1] is None:
             subject = subject_of(self.root.arguments_of(arguments[0]))
-        return self._prefix(name, arguments, subject or Subject())
+        prefix, mark = self._prefix(name, arguments, subject or Subject())
+        if mark and subject and name == "ctx.host":
+            self._keep_job(mark)
+        return prefix, mark
+
+    def _keep_job(self, mark: Callable[[], str]) -> None:
+        if self.root.born and not self._was_passed:  # other tasks may overtake it after a crash
+            self.stored.keep_job(self._attempt, self.position, mark())
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
         """Return the prefix of an operation that returns immediately. Its task's next step stores its mark."""
@@ -73,6 +82,7 @@ class Numbering:
         label, mark = self._claim(f"label {kind}", subject, proposed)
         if mark:
             self.caller.unstored.append(mark)
+            self._keep_job(mark)
         return label
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
@@ -210,7 +220,9 @@ class Numbering:
         twins, replay = self._twins.get(call), self._attempt.replay
         if twins is None:
             marks = replay.marks.get(self._kind_of(call), {}) if replay.marks else {}
-            twins = self._twins[call] = Twins(marks.values(), replay.keeps)
+            jobs = self.stored.jobs.get(self._kind_of(call), {}) if self.stored.jobs else {}
+            twins = Twins((jobs | marks).values(), lambda mark: mark.label not in marks or replay.keeps(mark))
+            self._twins[call] = twins
         return twins
 
     def _kind_of(self, call: str) -> str:

@@ -10,7 +10,6 @@ from osprotocol._lifecycle.positions import group_of
 from osprotocol._runtime.calls.compare import is_edit_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import Replay
 
 _SWAP = "osprotocol swap "
 """Begins the name of the patch. Its number among the swaps and the other position follow."""
@@ -23,13 +22,11 @@ class Renumbered(BaseException):
 class Swaps:
     """The swapped positions of one `ctx.host`."""
 
-    def __init__(self, replay: Replay, host: str) -> None:
+    def __init__(self, patches: list[tuple[str, str]], host: str) -> None:
         self._current_by_derived: dict[str, str] = {}
         self._derived_by_current: dict[str, str] = {}
         self._count = 0
-        own = (
-            (name.split()[-2:], at) for at, name in replay.patches if name.startswith(_SWAP) and group_of(at) == host
-        )
+        own = ((name.split()[-2:], at) for at, name in patches if name.startswith(_SWAP) and group_of(at) == host)
         for _, one, other in sorted((int(number), one, other) for (number, one), other in own):
             self._swap(one, other)
 
