@@ -3,12 +3,13 @@
 import pytest
 
 from tests.postgres.harness import new_schema
-from tests.processes import test_deploys
+from tests.processes import test_deploys, test_new_waits
 from tests.processes.site import Site
 
 pytestmark = pytest.mark.postgres
 
-globals().update({name: test for name, test in vars(test_deploys).items() if name.startswith("test_")})
+for module in (test_deploys, test_new_waits):
+    globals().update({name: test for name, test in vars(module).items() if name.startswith("test_")})
 
 
 @pytest.fixture

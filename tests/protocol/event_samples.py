@@ -128,7 +128,9 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
         "run.woken": Sample(
-            "A timer of the run was due.", {"by": "`sleep`, `retry`, `timeout` or `start`"}, {"data": {"by": "sleep"}}
+            "A timer of the run was due, or new code may wait for an unread message.",
+            {"by": "`sleep`, `retry`, `timeout`, `start` or `code`"},
+            {"data": {"by": "sleep"}},
         ),
         "run.recovered": Sample(
             "The run lost its worker, which died, stopped or was evicted. Another worker can pick it up.",

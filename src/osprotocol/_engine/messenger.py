@@ -10,9 +10,11 @@ from functools import partial
 from typing import TypeVar
 
 from osprotocol._engine.change_router import ChangeRouter
+from osprotocol._engine.runs import new_code
 from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._foundation.clock import Clock, loop_s
 from osprotocol._lifecycle.calls import ANSWERED, is_answer_to
+from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import message_scope, messages
@@ -22,7 +24,7 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
-from osprotocol._values.json import decode
+from osprotocol._values.json import decode, encode
 from osprotocol._values.large import is_large, large_value_in, placeholder_for, value_in
 from osprotocol.engine import Acting, Message, Update, acting
 from osprotocol.errors import CallError, RunNotFoundError
@@ -71,9 +73,16 @@ class Messenger:
 
     async def send(self, message: Message, key: int | None) -> int:
         """Send a message to one run, or to all that wait for it. Returns how many had waited."""
-        if key is None:
-            return await self._commit(message, messages.send)
-        return await self._commit(message, lambda transaction, *sent: messages.send_to(transaction, key, *sent))
+
+        def send(transaction: Transaction, sent: Message, by: str, who: Acting | None) -> int:
+            if key is None:
+                count, topic = messages.send(transaction, sent, by, who), topic_of(sent.name, sent.key)
+                new_code.wake(transaction, transaction.keys("runs_of_key", encode(sent.key), topic))
+            elif not (count := messages.send_to(transaction, key, sent, by, who)):
+                new_code.wake(transaction, (key,))
+            return count
+
+        return await self._commit(message, send)
 
     async def _commit(self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], T]) -> T:
         who, by = acting.get(), message.by or ""
@@ -124,6 +133,8 @@ class Messenger:
                 raise RunNotFoundError(run_id)
             waiter.seen, waiter.answer = state.event, None
             waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
+            if state.owner is None:
+                new_code.wake(transaction, (key,))
             return state, is_new
 
         failovers = self.store.failovers
@@ -150,7 +161,8 @@ class Messenger:
                 was_read = not await self.writer.execute(withdraw, force_sync=True)
                 break
         if state.is_final:
-            raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}", was_read)
+            retry = await self.readers.read_small(lambda reader: messages.note_on_retry(reader.query, state))
+            raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}{retry}", was_read)
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
 
 

@@ -82,6 +82,8 @@ class Start(NamedTuple):
     queue: str | None = None
     expires_at: int | None = None
     keep_us: int | None = None
+    former_input: bytes | None = None  # with its sets unsorted, as an existing run with its key may have it
+    former_line: str | None = None  # likewise, as the runs that it shares its own limit with may have it
 
     def is_expired(self, now: int) -> bool:
         """Whether it is already too late for the run to begin."""
@@ -415,6 +417,14 @@ class Reconsider(NamedTuple):
     code: str
 
 
+class WakeForNewCode(NamedTuple):
+    """A parked run has an unread message, for which newer code may wait."""
+
+
+BY_NEW_CODE = '{"by":"code"}'
+"""The value of its event."""
+
+
 class ChildChanged(NamedTuple):
     """A child run moved between the categories ``moving``, ``waiting`` and ``ended``; "" before it existed."""
 
@@ -505,6 +515,7 @@ Command = (
     | TimerDue
     | WorkerDied
     | Reconsider
+    | WakeForNewCode
     | ChildChanged
     | ChildSpent
     | Note

@@ -186,6 +186,11 @@ class RunState:
         return self.ended_at is not None
 
     @property
+    def is_parked(self) -> bool:
+        """Whether its code waits for something, in no worker."""
+        return self.attempt > 0 and not self.wake and self.owner is self.retry_at is self.ended_at is None
+
+    @property
     def is_from_first_release(self) -> bool:
         """Whether the first release started this run, or the run that it is a retry or fork of."""
         return len(self.input_digest) == _BARE_DIGEST_CHARACTERS

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
@@ -84,7 +85,8 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
     if state.is_final:
         if _is_repetition(transaction, state, message):
             return 0  # the first one may have ended the run
-        raise InvalidTransitionError(state.id, "receive a message", state.status.value)
+        status, retry = state.status.value, note_on_retry(transaction.rows, state)
+        raise InvalidTransitionError(state.id, "receive a message", status, retry and f"it is {status}{retry}")
     waiting = [one for one in transaction.waits_for(topic_of(message.name, message.key)) if one.run == key]
     problems = [_problems(one, message.value) for one in waiting]
     if problems and all(problems):
@@ -95,6 +97,15 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
     if not received and (format := format_of(expanded(message.value))) > state.format:
         transaction.apply(key, c.RequireFormat(None, format))  # an older worker would deliver it to itself
     return received
+
+
+def note_on_retry(rows: Callable[..., list[tuple[Any, ...]]], state: RunState) -> str:
+    """Return the end of an error's text that names the newest retry of a run; empty if it has none."""
+    chain = [state.id]
+    for _, run_id, text in sorted(rows("runs_from_seed", state.seed)) if state.successor is not None else ():
+        if (origin := decode(text))["kind"] == "retry" and origin["runId"] in chain:
+            chain.append(run_id)
+    return f"; it was retried as run {chain[-1]}" if chain[1:] else ""
 
 
 def send_call(
@@ -236,6 +247,11 @@ def log_unread(transaction: Transaction) -> None:
                 names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
                 text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
                 transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
+
+
+def has_unread(transaction: Transaction, state: RunState) -> bool:
+    """Return whether a message of any name is unread that was sent to a run, or to a key that it has waited for."""
+    return any(transaction.rows("count_unread", *arguments) for arguments, _ in _to_count(transaction, state))
 
 
 def _unread(transaction: Transaction, state: RunState) -> Counter[str]:

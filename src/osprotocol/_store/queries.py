@@ -84,7 +84,7 @@ def runs_now(table: str, greatest: str) -> str:
     return ", ".join(computed.get(column, f"{table}.{column}") for column in RUN_COLUMNS)
 
 
-def load_queries(package: str, greatest: str, place: str = "ready_at") -> dict[str, str]:
+def load_queries(package: str, greatest: str, place: str = "ready_at", instr: str = "instr") -> dict[str, str]:
     """Return query text by name: the queries that all stores share, and those of the store in `package`.
 
     `place` is ``ready_at`` as the index of the lanes has it.
@@ -99,6 +99,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at") -> dict[s
         "{is_retrying}": IS_RETRYING,
         "{deaths}": DEATHS,
         "{place}": place,
+        "{instr}": instr,
         "{lane}": _LANE,
         "{may_expire}": _MAY_EXPIRE,
         "{is_kept}": _IS_KEPT,
@@ -116,7 +117,8 @@ def load_queries(package: str, greatest: str, place: str = "ready_at") -> dict[s
     }
     queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
     queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
-    queries |= read_queries("_store", "health.sql") | read_queries(package, "queries.sql")
+    queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
+    queries |= read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
         queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", also)

@@ -8,6 +8,7 @@ from pydantic import BaseModel
 
 from osprotocol.context import Context
 from osprotocol.errors import (
+    CallError,
     InputExpiredError,
     InvalidAnswerError,
     InvalidOptionError,
@@ -162,6 +163,22 @@ async def nothing_can_be_sent_to_a_run_that_has_ended(h: Harness) -> None:
     await h.result(execution)
     with refused(InvalidTransitionError):
         await execution.send("photo", 1)
+
+
+@scenario(8)
+async def sending_to_a_retried_run_names_its_retry(h: Harness) -> None:
+    """The error of a message or a call says where the work continues."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        raise ValueError("down")
+
+    failed = await h.start(flow)
+    await h.error(failed, RunFailedError)
+    retry = await failed.retry()
+    errors = await asyncio.gather(failed.send("photo"), failed.call("photo"), return_exceptions=True)
+    assert list(map(type, errors)) == [InvalidTransitionError, CallError]
+    assert all(retry.id in str(error) for error in errors)
 
 
 @scenario(8)

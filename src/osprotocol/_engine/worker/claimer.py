@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection
+from functools import partial
 from math import ceil, inf
 from typing import Any, NamedTuple
 
-from osprotocol._engine.runs import admission, overflow
+from osprotocol._engine.runs import admission, new_code, overflow
 from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.capacity import Capacity, Room
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
@@ -21,7 +22,7 @@ from osprotocol._lifecycle.holds import Hold, hold_on
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.replay import read_journal
-from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected
+from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected, known_in
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
@@ -68,6 +69,7 @@ class Claimer:
         pauses: the queues and workflows whose runs it leaves alone.
         on_pauses_changed: called on the event loop when `pauses` was replaced.
         backlog: there may be ready runs that it has not seen.
+        other_codes: its workflows for which other workers have other code, each with that code.
     """
 
     def __init__(self, host: Host, warm: WarmRuns, concurrency: int) -> None:
@@ -85,6 +87,7 @@ class Claimer:
         self.on_pauses_changed: Callable[[], None] = lambda: None
         self._workers_in_transaction: tuple[Transaction, list[tuple[Any, ...]]] | None = None
         self.backlog = False
+        self.other_codes: set[tuple[str, str]] = set()
         self._is_searching = False
         self._suspects = CrashSuspects(host.loop, self.on_ready)
         self._share = FairShare(host.loop, self._search_again)
@@ -103,6 +106,9 @@ class Claimer:
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these workers from now on. Runs that were left to others become claimable again."""
         self._host.left.clear()
+        theirs = {(name, one.code) for peer in peers for name, one in known_in(peer.accepts).items()}
+        known = known_workflows()
+        self.other_codes = {(name, code) for name, code in theirs if name in known and known[name].code != code}
         self._share.set_peers(peers, self.selected, self._host.queues or ())
         self.on_ready()
 
@@ -137,6 +143,8 @@ class Claimer:
 
     def on_commit(self, group: CommitBatch) -> None:
         """Count the runs that this process made ready, including those that it claimed in the same commit."""
+        if self.other_codes and (parked := [key for key, change in group.changes.items() if change.state.is_parked]):
+            self._writer.put_quietly(partial(new_code.wake_parked, keys=parked))
         if self._share.costs:
             ready = sum(change.state.ready_at is not None for change in group.changes.values())
             ready += sum(len(group.changes[state.key].events) > 1 for state, _ in group.claimed)
@@ -421,16 +429,20 @@ class Claimer:
             if "run.retrying" in [event.type for event in events]:
                 read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
             workflow = known_workflows().get(state.workflow)
+            code = "" if workflow is None else workflow.code
             is_other_version = workflow is not None and state.version not in (None, workflow.version)
-            if is_other_version and self._has_matching_worker(transaction, state):
+            if (is_other_version and self._has_matching_worker(transaction, state)) or (
+                self.other_codes and state.wake and new_code.is_woken_for_other(transaction, state, code)
+            ):
                 self._host.left[key] = state.event
                 return
             if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
                 return
             if admission.requeue_if_over_rate(transaction, key):
                 return
-            codes = () if workflow is None else (workflow.code, workflow._edition)
-            decision = transaction.apply(key, c.Claim(self._host.key, *codes))
+            decision = transaction.apply(key, c.Claim(self._host.key, code, workflow._edition if workflow else ""))
+            if workflow is not None and (is_other_version or (workflow.version and state.epoch)):
+                new_code.log_move(transaction, decision.state, workflow.version, events)
         except FencedError:
             return
         except Exception as error:

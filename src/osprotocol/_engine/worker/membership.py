@@ -13,7 +13,13 @@ from typing import Any
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.jams import Jams
-from osprotocol._engine.worker.versions import columns_for, own_definitions, publish_secrets, reconsider
+from osprotocol._engine.worker.versions import (
+    columns_for,
+    own_definitions,
+    publish_secrets,
+    reconsider,
+    wake_for_messages,
+)
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
@@ -104,6 +110,7 @@ class Membership:
         self._worker.claimer.on_joined()
         self._worker.on_joined()
         reconsider(self._worker)
+        wake_for_messages(self._worker)
         self._schedule_check()
 
     def _unregister(self) -> None:
@@ -164,6 +171,7 @@ class Membership:
             self._worker.claimer.on_ready()
             self._worker.on_joined()
             reconsider(self._worker)
+            wake_for_messages(self._worker)
 
     def _describe(self) -> None:
         selected = self._worker.claimer.selected
@@ -203,7 +211,10 @@ class Membership:
         peer_facts = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if peer_facts != self._peer_facts:
             self._peer_facts = peer_facts
+            other_codes = self._worker.claimer.other_codes
             self._worker.claimer.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
+            if other_codes != self._worker.claimer.other_codes:
+                wake_for_messages(self._worker)
             self._warn_of_namesakes(peers)
 
     def _warn_of_namesakes(self, peers: list[Peer]) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import Any
 
 from osprotocol._definition.callables import origin_of
+from osprotocol._engine.runs import new_code
 from osprotocol._engine.views.arguments import SECRETS_OF, secret_schema
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
@@ -89,3 +90,19 @@ def reconsider(worker: Worker) -> None:
 
     if worker.accepts:
         worker.writer.put(FunctionOperation(resume_some, on_done))
+
+
+def wake_for_messages(worker: Worker, after: int = 0) -> None:
+    """Wake, in batches, the runs that older code has parked and that have unread messages."""
+
+    def wake_some(transaction: Transaction) -> int | None:
+        rows = transaction.rows("oldest_message") and transaction.rows("parked_with_messages", after, _AT_ONCE)
+        new_code.wake(transaction, (key for key, may_have_one in rows if may_have_one))
+        return max(key for key, _ in rows) if len(rows) == _AT_ONCE else None
+
+    def on_done(operation: Operation) -> None:
+        if operation.error is None and operation.result:
+            wake_for_messages(worker, operation.result)
+
+    if worker.accepts:
+        worker.writer.put(FunctionOperation(wake_some, on_done))
