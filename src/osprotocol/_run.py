@@ -37,6 +37,8 @@ class Run(Generic[R_co]):
         options: its options, from the workflow's `with_options`.
     """
 
+    _index = 0  # in the set that `start_many` was given
+
     def __init__(
         self, workflow: Workflow[..., R_co], args: tuple[Any, ...], kwargs: dict[str, Any], engine: Engine | None = None
     ) -> None:

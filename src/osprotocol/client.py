@@ -13,6 +13,7 @@ from typing import Any, ParamSpec, Self, TypeVar, overload
 from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.bulk import Selector, reject_empty, steer
+from osprotocol._client.many import as_given, in_key_order, store_runs
 from osprotocol._client.pagination import Listing
 from osprotocol._client.pauses import set_paused
 from osprotocol._client.responder import Responder, message_of
@@ -24,7 +25,12 @@ from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
 from osprotocol.engine import Engine, Filter, RequestFilter, whole_events
-from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError
+from osprotocol.errors import (
+    InvalidOptionError,
+    InvalidValueError,
+    LimitExceededError,
+    NoClientError,
+)
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
 from osprotocol.protocol._pauses import PauseKind
@@ -246,7 +252,7 @@ class Client:
         if not runs:
             return []
         options = with_caller_labels(runs[0].workflow, runs[0].options)
-        return await self._engine.start_many(runs[0].workflow, [run._data for run in runs], options)
+        return as_given(runs, await store_runs(self._engine, runs, options))
 
     async def send(
         self, name: str, value: Any = None, *, key: str, id: str | None = None, by: str | None = None
@@ -501,7 +507,7 @@ def create_runs(workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[Run[
             runs.append(workflow.create_run(one))
         except InvalidValueError as error:
             raise InvalidValueError(f"input {number} of start_many", error.problems) from None
-    return runs
+    return in_key_order(runs, inputs)
 
 
 def filter_of(

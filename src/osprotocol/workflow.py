@@ -578,7 +578,11 @@ class Workflow(Generic[P, R]):
         if limit.key_of is None:
             return limit.key
         args, kwargs = self.parameters.load(data.decode())
-        return str(limit.key_of(*args, **kwargs))
+        if type(key := limit.key_of(*args, **kwargs)) not in (str, int):
+            from osprotocol._values.identity.sets import with_sorted_sets  # loads pydantic, which is slow to import
+
+            key = with_sorted_sets(key)
+        return str(key)
 
     def _keyed(self, options: RunOptions, data: bytes) -> RunOptions:
         """The options for a run with this input: the limit has the key itself, not the function that gives it."""
@@ -692,7 +696,8 @@ def _key_code_of(defined: Workflow[..., Any]) -> str:
     if limit is None or limit.key_of is None:
         return ""
     functions = (defined.function, limit.key_of) if inspect.isfunction(limit.key_of) else (defined.function,)
-    return "".join(digest_of_source(function, Workflow) for function in functions)
+    # With the prefix, workers move the runs whose key a release up to 0.3.0 has spelled with an unsorted set.
+    return "sorted " + "".join(digest_of_source(function, Workflow) for function in functions)
 
 
 def _origin(defined: Workflow[..., Any]) -> str:

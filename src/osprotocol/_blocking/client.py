@@ -11,6 +11,7 @@ from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.handles import BlockingExecution, BlockingSchedule
 from osprotocol._blocking.mirrors import ClientMirror
 from osprotocol._blocking.routes import Route, current_route
+from osprotocol._client.many import as_given
 from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._run import Run, check_workflow
 from osprotocol.client import Client, create_runs
@@ -54,7 +55,7 @@ class BlockingClient(ClientMirror):
         """Start one run for each input and return the run ids in order. See `Client.start_many`."""
         with no_fork():
             runs = create_runs(workflow, inputs)
-        return [handle.id for handle in self._store(runs, is_many=True)] if runs else []
+        return as_given(runs, [handle.id for handle in self._store(runs, is_many=True)]) if runs else []
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
         options = with_caller_labels(runs[0].workflow, runs[0].options)

@@ -10,6 +10,7 @@ from osprotocol._blocking.handles import BlockingExecution
 from osprotocol._blocking.routes import Route, has_virtual_time, is_in_callback
 from osprotocol._client.current import connected
 from osprotocol._client.engine_access import engine_of
+from osprotocol._client.many import store_runs
 from osprotocol._run import Run
 from osprotocol.client import Client
 from osprotocol.protocol.run import RunOptions
@@ -67,7 +68,7 @@ class Starts:
 
     async def _store_many(self, client: Client) -> Handles:
         workflow = self.runs[0].workflow
-        ids = await engine_of(client).start_many(workflow, [run._data for run in self.runs], self.options)
+        ids = await store_runs(engine_of(client), self.runs, self.options)
         return [BlockingExecution(self.route, run_id, workflow) for run_id in ids]
 
 

@@ -222,7 +222,10 @@ def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> A
         if name in changes:
             least = 0 if (call, name) == ("wait_for_approval", "timeout") else 1
             changes[f"{name}_ms"] = span_ms(changes.pop(name), f"{call}.{name}", least=least)
-    return replace(config, **changes)
+    changed = replace(config, **changes)
+    if config._order_by_set:
+        vars(changed)["_order_by_set"] = config._order_by_set | changed._order_by_set
+    return changed
 
 
 def _reject_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:

@@ -28,6 +28,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.error_log import ErrorLog, is_refusal
+from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import encode
 from osprotocol.engine import (
     EventHead,
@@ -44,6 +45,7 @@ from osprotocol.errors import (
     EngineClosedError,
     EngineError,
     ForkedProcessError,
+    IdempotencyConflictError,
     InvalidValueError,
     NotPermittedError,
     NotSupportedError,
@@ -199,9 +201,14 @@ class HttpEngine:
         if options is not None and not isinstance(workflow, str):
             options = workflow._keyed(options, data)
         mark = self.watches.mark()
-        detail = await self._as_starters(
-            options, lambda sent: self.calls.post("/runs", bodies.start_body(name, data, sent))
-        )
+        try:
+            detail = await self._as_starters(
+                options, lambda sent: self.calls.post("/runs", bodies.start_body(name, data, sent))
+            )
+        except IdempotencyConflictError:
+            if not isinstance(data, Reordered):
+                raise
+            return await self.start(workflow, data.former, options, listener)
         return self._updated(detail, listener, mark, reply=detail["id"])
 
     @_asking

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Literal
+from typing import Any, ClassVar, Literal
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
@@ -50,6 +50,8 @@ class ApprovalConfig(Options):
     remind_ms: int | None = field(default=None, metadata=DURATION)
     escalate_ms: int | None = field(default=None, metadata=DURATION)
     escalate_to: tuple[str, ...] = ()
+    # The own order of the fields that were given as sets, which earlier releases recorded.
+    _order_by_set: ClassVar[dict[str, tuple[str, ...]]] = {}
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -67,23 +69,30 @@ class ApprovalConfig(Options):
         escalate_ms: int | timedelta | None = None,
         escalate_to: Sequence[str] = (),
     ) -> None:
-        lists = {"approvers": approvers, "channels": channels, "not_by": not_by, "escalate_to": escalate_to}
+        lists: dict[str, Any] = {"approvers": approvers, "channels": channels, "not_by": not_by}
+        lists["escalate_to"], order_by_set = escalate_to, {}
         for name, value in lists.items():
             if isinstance(value, str):
                 raise InvalidOptionError(f"ApprovalConfig.{name}", f"must be a list of names, not the text {value!r}")
+            if type(value) in (set, frozenset):
+                from osprotocol._values.identity.sets import in_order  # loads pydantic, which is slow to import
+
+                lists[name], order_by_set[name] = in_order(value), tuple(value)
         super().__init__(
             timeout_ms=duration_ms(timeout_ms, "ApprovalConfig.timeout_ms"),
             auto_approve_on_timeout=auto_approve_on_timeout,
-            approvers=tuple(approvers),
+            approvers=tuple(lists["approvers"]),
             required_approvals=required_approvals,
             reject_threshold=reject_threshold,
-            channels=tuple(channels),
+            channels=tuple(lists["channels"]),
             four_eyes=four_eyes,
-            not_by=tuple(name for name in not_by if name is not None),
+            not_by=tuple(name for name in lists["not_by"] if name is not None),
             remind_ms=duration_ms(remind_ms, "ApprovalConfig.remind_ms", least=1),
             escalate_ms=duration_ms(escalate_ms, "ApprovalConfig.escalate_ms", least=1),
-            escalate_to=tuple(escalate_to),
+            escalate_to=tuple(lists["escalate_to"]),
         )
+        if order_by_set:
+            vars(self)["_order_by_set"] = order_by_set
 
     def __post_init__(self) -> None:
         for name in ("approvers", "not_by", "escalate_to"):

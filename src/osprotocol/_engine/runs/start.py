@@ -32,6 +32,7 @@ from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context
 from osprotocol._values.annex import LAST
+from osprotocol._values.identity.sets import Reordered, former_of, unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
 from osprotocol.engine import Acting, callback_starters, inherited_starters
@@ -94,6 +95,7 @@ class StartCommands:
             version=workflow.version,
             input=data.decode() if len(data) <= LARGE_BYTES else placeholder_for(data),
             input_digest=digest_of_input(data),
+            former_input=data.former if type(data) is Reordered else None,
             policy=with_starters(policy, starters) if starters else policy,
             labels=labels_of(workflow, data, options) if has_labels else "{}",
             idempotency_key=options.idempotency_key,
@@ -109,6 +111,8 @@ class StartCommands:
             trace_context=context and under(context),
             format=newer_format if any(_newer(options) + _newer_defaults(default)) else format,
         )
+        if options.limit and "{" in (start.line or ""):  # under a workflow's limit, workers move the older runs
+            start = start._replace(former_line=unsorted(admission.queue_of, workflow, former_of(data), options.limit))
         expires, keep_ms = options.expires or default.expires, workflow._keep_ms
         if options.queue is None and expires is None and keep_ms is None:
             return start
@@ -136,7 +140,9 @@ def start_child(
         depth=parent.depth + 1,
         keep_us=None,  # it is deleted with its parent, whose replay or retry may need it
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
-        line=admission.queue_of_child(transaction, start.line, parent.key),
+        line=admission.queue_of_child(
+            transaction, start.line and admission.queue_in_use(transaction, start), parent.key
+        ),
     )
     return transaction.apply(None, start).state if previous is None else retry_child(transaction, start, previous)
 
@@ -195,6 +201,7 @@ def accept(
     if start.idempotency_key is not None:
         start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
     if start.idempotency_key is not None or start.line is not None:  # most starts have neither
+        start = start._replace(line=admission.queue_in_use(transaction, start)) if start.former_line else start
         existing = _existing_run(transaction, workflow, start, when_full or _when_full_of(workflow, options))
         if existing is not None:
             command = _add_starters_command(start, existing)
@@ -259,13 +266,16 @@ def _check_same_input(
         digest = next((str(digest) for _run, digest in joined), start.input_digest)
     if digest == start.input_digest:
         return
+    if start.former_input and digest == digest_of_input(start.former_input):
+        return
     if digest == existing.input_digest:  # of a start that joined a run with another input, only the digest is stored
         first = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
     given, problem = expanded(start.input or ""), ""
     try:
         data = given if isinstance(given, bytes) else given.encode()
-        if first is not None and workflow.parameters.is_same(first, existing.input_digest, data):
-            return
+        for one in filter(None, (data, start.former_input)):
+            if first is not None and workflow.parameters.is_same(first, existing.input_digest, one):
+                return
     except InvalidValueError as error:
         problem = "; ".join(f"{path} {message}" for path, message in error.problems[:1])
     raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key or "", problem)

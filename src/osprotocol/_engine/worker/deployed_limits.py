@@ -174,7 +174,8 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
         state, limit, deployed = transaction.state(key), workflow.options.limit, declared(workflow)
         queue = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
         # Earlier releases stored no source. A limit outside the workflow's queue came with the start.
-        is_own = state.limit_source is None and state.line not in (None, queue)
+        is_respelled = "{" in (queue or "") and sorted(queue or "") == sorted(state.line or "")  # an unsorted set
+        is_own = state.limit_source is None and state.line not in (None, queue) and not is_respelled
         queue = admission.queue_of_child(transaction, queue, state.parent)
         stays = state.limit_source is not None and state.line == queue
         is_outdated = for_quota and parse_policy(state.policy).quota != deployed.quota

@@ -6,9 +6,11 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._runtime.calls.arguments import arguments_digest
+from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.records import MARK, WHOLE, Recorded
 from osprotocol._values.annex import LAST, without_annex
 from osprotocol._values.identity.content import Content, as_json
+from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import digest
 from osprotocol._values.serialization.provenance import comparable
 from osprotocol.errors import InvalidValueError
@@ -34,6 +36,11 @@ def is_same_input(
     recorded: Recorded, stored: tuple[str, str] | None, workflow: Workflow[..., Any], data: bytes
 ) -> bool:
     """Return whether the `stored` input of a record's run, with its digest, is `data` under the current types."""
+    if isinstance(data, Reordered):
+        old = data.former
+        digests = child_digest(workflow, old), old_child_digest(old), first_release.child_digest(without_annex(old))
+        if (recorded.digest or "").partition("/")[0] in digests or is_same_input(recorded, stored, workflow, old):
+            return True
     with suppress(InvalidValueError):
         cells = _by_cells(workflow.parameters.load(data))
         if stored and cells and cells == _by_cells(workflow.parameters.load(*stored)):

@@ -10,6 +10,7 @@ from typing import Any
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
@@ -47,6 +48,7 @@ from osprotocol._store.reader import last_successor, read_input
 from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._tracing.contexts import under
 from osprotocol._values.annex import without_annex
+from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field
 from osprotocol.errors import (
@@ -90,13 +92,15 @@ class RunCall(OperationCall):
         return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
 
     def has_unstable_digest(self) -> bool:
-        return Arguments(*self.workflow.parameters.load(self.data)).is_restated
+        return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).is_restated
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
 
     def start_command(self) -> c.Start:
         """Return the command that starts the run, in the trace of the code that calls it."""
+        if type(self.data) is Reordered and child_digest(self.workflow, self.data.former) not in (self.digest or ""):
+            self.attempt.out.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
         return start if state.trace_context is None else start._replace(trace_context=under(parent_here(state)))

@@ -35,6 +35,7 @@ from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, shown
 from osprotocol._runtime.compat import first_release
+from osprotocol._runtime.compat.rule_order import orders_of
 from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
@@ -53,6 +54,7 @@ from osprotocol._text.changes import conversions_between, summary
 from osprotocol._values.annex import LAST, PROVENANCE, annex_for, annex_of, annex_of_field, notes_in
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.identity.content import canonical
+from osprotocol._values.identity.sets import unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.codec import Codec
@@ -112,22 +114,29 @@ class _RequestCall(OperationCall):
         """Return the digest for the journal: of the text, of its parts, and of the rules."""
         if self.arguments.is_restated:
             self.attempt.out.require_format(STABLE_REPLAY)
+        if self.config is not None and self.config._order_by_set:
+            self.attempt.out.require_format(SAFE_RECOVERY)
         return f"{self.digest}{self.arguments.parts()}.{arguments_digest(self.rules, {})}"
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         text, _, rules = (recorded.digest or "").partition(".")
         if not rules:  # version 0.1 kept one digest of everything
-            self.is_from_first_release = text == arguments_digest(self.as_in_0_1(), {})
+            self.is_from_first_release = text in self._digests(recorded, self.as_in_0_1)
             return None if self.is_from_first_release else self.show()
         parts = self.arguments.differing(text)
         if parts is None:
             is_same = recorded.completed is not None or rules == arguments_digest(self.rules, {})
-            return None if is_same else {"rules": list(self.rules)}
+            return None if is_same or rules in self._digests(recorded) else {"rules": list(self.rules)}
         return _named(parts)
 
     def can_reuse(self, offered: Recorded) -> bool:
         rules = (offered.digest or "").partition(".")[2]  # empty in version 0.1, whose one digest covers the rules too
-        return rules in ("", arguments_digest(self.rules, {})) and super().can_reuse(offered)
+        return (not rules or rules in self._digests(offered)) and super().can_reuse(offered)
+
+    def _digests(self, recorded: Recorded, parts: Callable[[Any], tuple[Any, ...]] = tuple) -> Iterable[str]:
+        """Return the digests that a record with these rules may have."""
+        rows = partial(self.attempt.journal.read, lambda *query: self.attempt.worker.store.here.rows(*query))
+        return (arguments_digest(parts(one), {}) for one in orders_of(self.rules, self.config, recorded.begun, rows))
 
     def continues(self, carried: Recorded) -> bool:
         """Return whether it is a request of the previous chapter."""
@@ -144,8 +153,8 @@ class _RequestCall(OperationCall):
     def _has_text_of(self, recorded: Recorded) -> bool:
         return self.arguments.differing((recorded.digest or "").partition(".")[0]) is None
 
-    def as_in_0_1(self) -> tuple[Any, ...]:
-        return (*self.text, *self.rules)
+    def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+        return (*self.text, *rules)
 
     def show(self) -> dict[str, Any]:
         return _named(shown(self.text, {}))
@@ -219,7 +228,8 @@ class _ApprovalCall(_RequestCall):
     def __init__(
         self, attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
     ) -> None:
-        self.shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
+        write = partial(unsorted, approval_text) if attempt.claim.state.is_from_first_release else approval_text
+        self.shown = write(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
         self.editable = None if edit is None else Editable(edit, self.shown, payload)
         position = branch.next_position()
         rules = (
@@ -234,8 +244,8 @@ class _ApprovalCall(_RequestCall):
         )
         super().__init__(attempt, position, (message, payload), rules, config)
 
-    def as_in_0_1(self) -> tuple[Any, ...]:
-        return (self.text[0], self.shown and self.shown.rstrip(), *self.rules[:5])
+    def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
+        return (self.text[0], self.shown and self.shown.rstrip(), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = super().differing(recorded)

@@ -22,6 +22,7 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 from osprotocol._foundation import limits
 from osprotocol._values.annex import LAST, PROVENANCE, Notes, annex_for, notes_in
 from osprotocol._values.frames import scalars
+from osprotocol._values.identity.sets import SETS, is_stand_in, with_former, with_sorted_sets
 from osprotocol._values.inspection.columns import without_collections
 from osprotocol._values.inspection.kinds import SCALARS, kind_of, parts_of
 from osprotocol._values.inspection.streams import is_single_use
@@ -104,7 +105,16 @@ class Codec(Generic[T]):
         is_checked: whether `check` has nothing left to do.
     """
 
-    __slots__ = ("_compiled", "_is_exact", "_undeclared", "annotation", "has_classes", "is_checked", "what")
+    __slots__ = (
+        "_compiled",
+        "_is_exact",
+        "_is_input",
+        "_undeclared",
+        "annotation",
+        "has_classes",
+        "is_checked",
+        "what",
+    )
 
     def __init__(self, annotation: Any, what: str, *, is_exact: bool = False, undeclared: Collection[str] = ()) -> None:
         self.annotation, self.what = annotation, what
@@ -112,6 +122,7 @@ class Codec(Generic[T]):
         self._is_exact = is_exact or annotation in EXACT or annotation is bytes
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
+        self._is_input = what[:9] == "input of "  # its JSON has a digest
 
     def prepare(self) -> CompiledType:
         """Compile the type. That happens with its first use, when all names in it have to exist.
@@ -219,6 +230,7 @@ class Codec(Generic[T]):
             return self.write(back), back
 
         # Validate, unless `drain` has.
+        given = value
         value, classes = value if type(value) is _Drained else self._validated(value, None)
         writable = value if classes <= PLAIN else with_plain_times(value, classes, self.what)
 
@@ -245,6 +257,9 @@ class Codec(Generic[T]):
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         if (losses or changes) and report is not None:
             report(self.what, losses + changes)
+        has_sets = self._is_input and (classes & SETS or (self._compiled and self._compiled.has_sets))
+        if has_sets and not any(map(is_lazy, classes - {range})):  # an iterator cannot be read again
+            data = with_former(data, self.dump, given)
         return data, back
 
     def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
@@ -255,7 +270,11 @@ class Codec(Generic[T]):
                 self._check_undeclared(value, "$", 0)
             return value, classes
         has_lazy = (self._compiled or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
-        valid = self._validate_lazy(value, within) if has_lazy else self.validate(value)
+        may_list = classes & SETS and self.prepare().may_list_sets
+        given = with_sorted_sets(value, in_records=False) if may_list else value
+        valid = self._validate_lazy(given, within) if has_lazy else self.validate(given)
+        if may_list:  # a validator may have passed one on
+            valid = replace_parts(valid, is_stand_in, lambda part, path: part.copy(), self.what)
         return valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value), classes
 
     def drain(self, value: Any) -> Any:
@@ -285,6 +304,7 @@ class Codec(Generic[T]):
             if self._compiled is None or self.annotation is Any:
                 data = to_json(value, fallback=to_data, inf_nan_mode="null")
             else:
+                value = self._in_order(value) if self._compiled.has_sets else value
                 serializer = self._compiled.exact_serializer if way.is_exact else self._compiled.serializer
                 data = serializer.to_json(
                     value, by_alias=way.by_alias, exclude_unset=way.exclude_unset, fallback=to_data, warnings=False
@@ -339,8 +359,11 @@ class Codec(Generic[T]):
         notes |= written.as_notes() if written else {}
         return _Checked(data, back, notes | {"exact": True} if way.is_exact else notes, trip.losses, trip.changes)
 
+    def _in_order(self, value: Any) -> Any:
+        return with_sorted_sets(value) if self._is_input and self.prepare().has_sets else value
+
     def _provenance(self, value: Any, way: _Way) -> Provenance:
-        members, layout = self.prepare().members, layout_of(value)
+        members, layout = self.prepare().members, layout_of(self._in_order(value))
         text, irregular = repr(layout), members.keys_by_class if way.exclude_unset else members.irregular
         keys = {name: members.keys_by_class[name] for name in irregular if f"'{name}'" in text}
         return Provenance(layout, members.checksum, [one for one in members.rivals if f"'{one}'" in text], False, keys)

@@ -86,6 +86,8 @@ class CompiledType:
         has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
         has_own_json: whether a field's JSON is not simply that of its value.
         has_serializers: whether a function writes a part.
+        has_sets: whether it declares a set.
+        may_list_sets: whether it declares a sequence, for which a set may be given.
 
     Raises:
         UnsupportedTypeError: its values cannot be stored.
@@ -95,6 +97,7 @@ class CompiledType:
         self.excluded: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
         self.has_iterables = self.has_own_json = self.has_serializers = False
+        self.has_sets = self.may_list_sets = False
         self.is_simple = self.is_simple_if_plain = True
         self.obstacle: str | None = None
         self._classes: set[type] = set()
@@ -229,6 +232,8 @@ class CompiledType:
         is_open = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
         self.is_simple &= kind in _SIMPLE and not is_open and "extras_schema" not in node
         self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN and "extras_schema" not in node
+        self.has_sets |= kind in ("set", "frozenset")
+        self.may_list_sets |= kind in ("list", "tuple", "deque", "generator")
         self.has_serializers |= "function" in node.get("serialization", ())
         if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
             kept: Node = {key: node[key] for key in ("ref", "serialization") if key in node}

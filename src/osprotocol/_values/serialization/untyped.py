@@ -19,6 +19,7 @@ from osprotocol._foundation import limits
 from osprotocol._values.annex import Annexed, Notes, annex_for, notes_in
 from osprotocol._values.attachments import attachment_of, link_of
 from osprotocol._values.frames import scalars
+from osprotocol._values.identity.sets import SETS, in_order, with_sorted_sets
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of, parts_of
 from osprotocol._values.inspection.traversal import PLAIN, classes_in
 from osprotocol._values.iterators import Allowance, is_lazy
@@ -69,7 +70,8 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     if (problem := find_problem(writable, any_bytes=is_restored)) is not None:
         raise InvalidValueError(what, (problem,))
     try:
-        data = to_json(_data(writable, by_name) if is_restored else writable, fallback=to_data)
+        ordered = with_sorted_sets(writable) if classes & SETS else writable
+        data = to_json(_data(ordered, by_name) if is_restored else ordered, fallback=to_data)
     except WRITE_ERRORS as error:
         raise unwritable(what, writable, error) from None
     if is_restored:
@@ -77,7 +79,7 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         exact = {"exact": True} if "init" in reasons or (by_name and reasons) else {}
         own: _Own = {}
         warn_of_losses(what, list(_losses(value, writable, role, bool(exact), own)))
-        annex = annex_for(_notes(writable, own) | exact | _provenance(writable, classes).as_notes())
+        annex = annex_for(_notes(writable, own) | exact | _provenance(ordered, classes).as_notes())
     if (size := len(data) + len(annex)) > (limit := getattr(limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
     if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
@@ -104,7 +106,7 @@ def _class_notes(value: Any, data: Any) -> Notes:
     if not isinstance(data, dict | list):
         # The serializer of a record may have written it in a form of its own.
         return notes | details_of(value) if notes and to_json(value).strip(b'"').decode() == data else {}
-    parts, inside = dict(parts_of(value)), dict[str, Any]()
+    parts, inside = dict(parts_of(in_order(value) if type(value) in SETS else value)), dict[str, Any]()
     if kind == "record" and isinstance(data, dict):
         fields = getattr(value, "__pydantic_fields__", {})
         parts |= {field.serialization_alias: parts.get(name) for name, field in fields.items()}
