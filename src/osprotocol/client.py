@@ -25,12 +25,7 @@ from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
 from osprotocol.engine import Engine, Filter, RequestFilter, whole_events
-from osprotocol.errors import (
-    InvalidOptionError,
-    InvalidValueError,
-    LimitExceededError,
-    NoClientError,
-)
+from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
 from osprotocol.protocol._pauses import PauseKind

@@ -326,8 +326,8 @@ async def test_the_line_that_the_check_prints_continues_old_and_new_runs(route, 
         for value in (old(opted_out=True), new(unsubscribed=True)):
             runs.append(await started(client, route, type(value), value))
             await client.clock.settle()
-        [problem] = [one.problem async for one in check_replays(tmp_path / "runs.db", None) if one.problem]
-        line = re.search("unsubscribed: (.*)", problem)[1].replace("...", "bool")
+        [remedy] = [one.difference.remedy async for one in check_replays(tmp_path / "runs.db", None) if one.problem]
+        line = re.search("unsubscribed: (.*)", remedy)[1].replace("...", "bool")
         deploy(route, make(unsubscribed=eval(line, {**globals(), "AliasChoices": AliasChoices})))
         for run in runs:
             await run.send("end")

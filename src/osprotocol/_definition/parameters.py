@@ -70,6 +70,7 @@ class Parameters:
             self.what,
             is_exact=all(kind in EXACT for kind in types.values()),
             undeclared=[name for name, kind in types.items() if kind is Any],
+            is_input=True,
         )
 
     @classmethod
@@ -77,7 +78,7 @@ class Parameters:
         """Return the parameters of a remote workflow. The server validates arguments and applies defaults."""
         found = cls(owner, dict.fromkeys((schema or {}).get("properties", ()), Any), {})
         found.schema = None if schema is None else dict(schema)
-        found._codec = Codec(dict[str, Any], found.what)
+        found._codec = Codec(dict[str, Any], found.what, is_input=True)
         found._is_remote = True
         return found
 
@@ -109,7 +110,7 @@ class Parameters:
         strict, found = self._codec.annotation, copy(self)
         fields: Any = cast(Any, TypedDict)(strict.__name__, strict.__annotations__)
         fields.__pydantic_config__ = strict.__pydantic_config__ | {"extra": "ignore"}
-        found._codec = Codec(fields, self.what)
+        found._codec = Codec(fields, self.what, is_input=True)
         return found
 
     def has_unknown(self, error: InvalidValueError) -> bool:

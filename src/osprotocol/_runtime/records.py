@@ -71,6 +71,11 @@ class Recorded:
         """Let the record that reuses it carry further marks."""
         self.marks += marks
 
+    def note_reuse_of(self, earlier: Recorded) -> None:
+        """Set `borrowed` if the record whose outcome it has got had other arguments."""
+        if (earlier.digest or "")[:WHOLE] != (self.digest or "")[:WHOLE]:
+            self.borrowed = earlier
+
     def set_value(self, text: str) -> None:
         """Replace the placeholder in its outcome with the loaded value."""
         self.completed = self.last._replace(value=text)
@@ -220,9 +225,9 @@ class ReusableRecords:
         """Return the steps with exactly this digest."""
         return self._under("step", name, digest)
 
-    def with_arguments(self, name: str, whole: str) -> Iterable[Recorded]:
-        """Return the steps whose arguments have this digest, whatever else differs."""
-        return self._under("step", name, whole, WHOLE)
+    def with_arguments(self, name: str, whole: str, kind: str = "step") -> Iterable[Recorded]:
+        """Return the calls whose arguments have this digest, whatever else differs."""
+        return self._under(kind, name, whole, WHOLE)
 
     def with_other_parts(self, name: str, digest: str) -> Iterator[Recorded]:
         """Yield the steps whose arguments have more or fewer parts, or an earlier release's digest."""
@@ -278,4 +283,4 @@ def _keys_of(recorded: Recorded) -> set[Hashable]:
     kind, name, digest = recorded.kind, recorded.name, recorded.digest
     by_arguments = (kind, name, (digest or "")[:WHOLE], WHOLE), (kind, name, _size_of(digest))
     keys: set[Hashable] = {(recorded.position,), (kind, name), (kind, name, digest)}
-    return keys.union(by_arguments if kind == "step" else (), [(STEPS_RUNNING, name)] * recorded.is_interrupted)
+    return keys.union(by_arguments if kind in _CALLS else (), [(STEPS_RUNNING, name)] * recorded.is_interrupted)

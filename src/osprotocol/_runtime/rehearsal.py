@@ -82,6 +82,8 @@ class ReplayCheck(Attempt):
             return
         if not self.replay.is_over or self.replay.unclaimed:
             self._replay_next()
+        elif self.replay.crashes and self.scheduler.busy:
+            return  # hosted code is on its way to the call that may be in doubt
         elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
             self.residence.leave(None)
 

@@ -29,6 +29,7 @@ class Definition(NamedTuple):
         schedule: the rule and zone that it declares, if the worker stores schedules.
         is_target: the worker has selected it, or all workflows.
         module: where it is defined; empty for an earlier release.
+        source: its code together with a digest of its source, if it has a version; see `edition`.
     """
 
     code: str
@@ -39,6 +40,12 @@ class Definition(NamedTuple):
     schedule: Sequence[str] | None = None
     is_target: bool = False
     module: str = ""
+    source: str = ""
+
+    @property
+    def edition(self) -> str:
+        """As `code`, and also differs after an edit that keeps the version."""
+        return self.source or self.code
 
 
 class Peer(NamedTuple):

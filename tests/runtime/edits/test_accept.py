@@ -94,3 +94,12 @@ async def test_the_call_whose_record_a_retry_gave_away_asks_too(app, call):
     await app.answer("accept")
     await app.answer("accept")
     assert (app.is_done, app.done.count("bye")) == (True, 1)
+
+
+async def test_a_message_is_not_offered_to_a_wait_that_was_put_before_its_own(app):
+    await app.deploy(WAIT * 2)
+    await app.start()
+    await app.wake()
+    await app.deploy("await ctx.wait_for_message('ready')" + WAIT * 2)
+    await app.wake()
+    assert "accept" not in app.request.payload

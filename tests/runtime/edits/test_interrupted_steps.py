@@ -6,6 +6,7 @@ CHARGE = "await ctx.step(charge)"
 INSERTED = f"await ctx.step(screen)\n{CHARGE}"
 PATCHED = f"if ctx.patched('screen'):\n    {INSERTED}"
 WAIT = "await ctx.wait_for_message('go')\n"
+HOSTED = f"async def job():\n    {CHARGE}\nawait ctx.host(job())"
 BOTH = pytest.mark.parametrize("kill", [False, True], ids=["stop", "kill"])
 
 
@@ -143,14 +144,13 @@ async def test_the_retry_of_a_run_that_was_cut_off_keeps_the_key(app, code, end)
 
 
 async def test_a_hosted_step_keeps_its_key(app):
-    job = f"async def job():\n    {CHARGE}\nawait ctx.host(job())"
-    await interrupt(app, job)
-    await app.deploy(f"if ctx.patched('screen'):\n    await ctx.step(screen)\n{job}")
+    await interrupt(app, HOSTED)
+    await app.deploy(f"if ctx.patched('screen'):\n    await ctx.step(screen)\n{HOSTED}")
     assert has_kept_its_key(app)
 
 
 @BOTH
-@pytest.mark.parametrize("code", [CHARGE, f"async def job():\n    {CHARGE}\nawait ctx.host(job())"])
+@pytest.mark.parametrize("code", [CHARGE, HOSTED])
 async def test_a_step_that_is_interrupted_in_a_retry_keeps_its_key(app, kill, code):
     app.fails.add("charge")
     await app.deploy(code)
@@ -161,7 +161,7 @@ async def test_a_step_that_is_interrupted_in_a_retry_keeps_its_key(app, kill, co
     assert has_kept_its_key(app)
 
 
-@pytest.mark.parametrize(("code", "stops"), [(CHARGE, False), (PATCHED, False), (INSERTED, True)])
+@pytest.mark.parametrize(("code", "stops"), [(CHARGE, False), (PATCHED, False), (INSERTED, True), (HOSTED, True)])
 async def test_the_check_says_what_a_kill_would_stop(app, code, stops):
     await interrupt(app, CHARGE)
     app.load(code)

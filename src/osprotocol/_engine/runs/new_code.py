@@ -7,6 +7,7 @@ run that it parks beside other code. Once the newest code has executed a run, no
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
@@ -18,25 +19,25 @@ from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode, encode
 
 
-def last_code(transaction: Transaction, run: RunState) -> str | None:
-    """Return the code of a run's last stored claim; None without one."""
-    code: str | None = decode(scalar(transaction.rows("last_claim", run.key), "{}")).get("code")
-    return code
+def _last_claim(transaction: Transaction, run: RunState) -> Any:
+    return decode(scalar(transaction.rows("last_claim", run.key), "{}"))
 
 
 def newer_code(transaction: Transaction, run: RunState) -> str | None:
-    """Return the newest code that would execute a run, unless that has executed it last or has handed it back."""
+    """Return the newest edition that would execute a run, unless that has executed it last or has handed it back."""
     living = transaction.rows("living_workers")
     found = definitions_elsewhere(living, None, run, transaction.state_if_any, 0)  # also workers that are silent
-    codes = [one.code for one in found if run.version is not None and one.version == run.version]
-    codes, last = codes or [one.code for one in found], last_code(transaction, run)
+    codes = [one.edition for one in found if run.version is not None and one.version == run.version]
+    codes, claim = codes or [one.edition for one in found], _last_claim(transaction, run)
+    last = claim.get("edition", claim.get("code"))
     if set(codes) <= {last}:
         return None
     # Code is as old as the first worker that had it, so an old worker that restarts changes nothing.
     known = (known_in(accepts).get(run.workflow) for _, accepts in transaction.rows("code_of_workers"))
-    by_age = [one.code for one in known if one is not None]
+    by_age = [one.edition for one in known if one is not None]
     newest = max(codes, key=lambda code: by_age.index(code) if code in by_age else -1)
-    if newest == last or (last in codes and newest in read_journal(transaction.journal(run.key)).mismatched_codes):
+    code = next(one.code for one in found if one.edition == newest)
+    if newest == last or (last in codes and code in read_journal(transaction.journal(run.key)).mismatched_codes):
         return None
     return newest
 
@@ -65,7 +66,7 @@ def is_woken_for_other(transaction: Transaction, run: RunState, code: str) -> bo
 def log_move(transaction: Transaction, run: RunState, version: str | None, events: list[Event]) -> None:
     """Note in the log of a claimed run if it had another version so far. `events` are those before the claim."""
     claims = [event.value for event in events if event.type == "run.claimed"]
-    last = (decode(claims[-1]).get("code") if claims else last_code(transaction, run)) or run.version
+    last = (decode(claims[-1]) if claims else _last_claim(transaction, run)).get("code") or run.version
     if last != version and (version is not None or last == run.version):
         target = "code without a version" if version is None else f"version {version!r}"
         transaction.log(

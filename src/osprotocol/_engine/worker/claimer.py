@@ -106,9 +106,9 @@ class Claimer:
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these workers from now on. Runs that were left to others become claimable again."""
         self._host.left.clear()
-        theirs = {(name, one.code) for peer in peers for name, one in known_in(peer.accepts).items()}
+        theirs = {(name, one.edition) for peer in peers for name, one in known_in(peer.accepts).items()}
         known = known_workflows()
-        self.other_codes = {(name, code) for name, code in theirs if name in known and known[name].code != code}
+        self.other_codes = {(name, code) for name, code in theirs if name in known and known[name]._edition != code}
         self._share.set_peers(peers, self.selected, self._host.queues or ())
         self.on_ready()
 
@@ -429,10 +429,10 @@ class Claimer:
             if "run.retrying" in [event.type for event in events]:
                 read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
             workflow = known_workflows().get(state.workflow)
-            code = "" if workflow is None else workflow.code
+            code, edition = ("", "") if workflow is None else (workflow.code, workflow._edition)
             is_other_version = workflow is not None and state.version not in (None, workflow.version)
             if (is_other_version and self._has_matching_worker(transaction, state)) or (
-                self.other_codes and state.wake and new_code.is_woken_for_other(transaction, state, code)
+                self.other_codes and state.wake and new_code.is_woken_for_other(transaction, state, edition)
             ):
                 self._host.left[key] = state.event
                 return
@@ -440,7 +440,7 @@ class Claimer:
                 return
             if admission.requeue_if_over_rate(transaction, key):
                 return
-            decision = transaction.apply(key, c.Claim(self._host.key, code, workflow._edition if workflow else ""))
+            decision = transaction.apply(key, c.Claim(self._host.key, code, edition))
             if workflow is not None and (is_other_version or (workflow.version and state.epoch)):
                 new_code.log_move(transaction, decision.state, workflow.version, events)
         except FencedError:

@@ -36,9 +36,8 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
     is_target = selected is None or workflow.name in selected
     name, package = origin_of(workflow.function)
     module = f"{package}.{name.partition('.')[0]}".lstrip(".")
-    return Definition(
-        workflow.code, workflow._input_code, workflow.version, workflow.queue, is_served, schedule, is_target, module
-    )
+    codes, source = (workflow.code, workflow._input_code), workflow._edition if workflow.version else ""
+    return Definition(*codes, workflow.version, workflow.queue, is_served, schedule, is_target, module, source)
 
 
 def columns_for(

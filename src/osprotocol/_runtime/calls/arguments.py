@@ -8,6 +8,7 @@ that only one side knows is no difference: types gain and lose fields while runs
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from hashlib import sha256
 from itertools import chain, compress, islice
@@ -31,6 +32,8 @@ from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import redact
+from osprotocol._values.serialization.compiled_type import compiled_type
+from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets
 from osprotocol.errors import InvalidValueError
 
@@ -186,7 +189,7 @@ class Arguments:
 
 def count_in(recorded: str) -> int | None:
     """How many arguments a recorded call had; None if its digest has no parts."""
-    count = _known_parts(recorded[WHOLE:]).get(_digests({})[_COUNT][0])
+    count = _known_parts(recorded[WHOLE:]).get(_name_of(_COUNT))
     return None if count is None else int(count, 16)
 
 
@@ -200,12 +203,29 @@ def is_argument_in(recorded: str, slot: str, value: Any, data: Any) -> bool | No
 
 
 def _changed_paths(known: dict[str, str], now: dict[str, tuple[str, str]], given: dict[Any, Any]) -> list[str]:
-    defaults = _defaults(given, "")
-    return [
-        path
-        for path, (name, value) in now.items()
-        if (known[name] != value if name in known else not _is_below(path, defaults))
-    ]
+    records = list(_records(given, ""))
+    defaults = list({f"{before}{name}" for before, record in records for name in fields_at_default(record)})
+    classes = {(before, type(record)) for before, record in records}
+    found = []
+    for path, (name, value) in now.items():
+        names = chain((name,), map(_name_of, _former_paths(path, classes)))
+        old = next(filter(None, map(known.get, names)), None)
+        found += [path] if (not _is_below(path, defaults) if old is None else old != value) else []
+    return found
+
+
+def _former_paths(path: str, classes: set[tuple[str, type]]) -> Iterator[str]:
+    """Where a part may have been before a field was renamed, by the aliases of the classes around it."""
+    for before, cls in classes:
+        with suppress(UnsupportedTypeError):
+            fields = compiled_type(cls).members.fields_by_class.get(cls, {}) if path.startswith(before) else {}
+            for name, field in fields.items():
+                rest = path[len(before) + len(name) :]
+                yield from (f"{before}{key}{rest}" for key in field.keys if _is_below(path, [before + name]))
+
+
+def _name_of(path: str) -> str:
+    return f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}"
 
 
 def _known_parts(text: str) -> dict[str, str]:
@@ -307,10 +327,7 @@ def _digests(content: dict[Any, Any]) -> dict[str, tuple[str, str]]:
     sums: dict[str, int] = {_COUNT: len(content)}
     for name, value in content.items():
         _sum_up(value, str(name), sums)
-    return {
-        path: (f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}", f"{value & 0xFFFFFF:06x}")
-        for path, value in sums.items()
-    }
+    return {path: (_name_of(path), f"{value & 0xFFFFFF:06x}") for path, value in sums.items()}
 
 
 def _sum_up(value: Any, path: str, sums: dict[str, int]) -> None:
@@ -356,12 +373,12 @@ def _find_leaves(values: list[Any], path: str, leaves: dict[str, list[Any]]) -> 
         raise IrregularError
 
 
-def _defaults(value: Any, path: str, depth: int = 0) -> list[str]:
-    """Where the fields stand that have what their type gives them by itself."""
+def _records(value: Any, path: str, depth: int = 0) -> Iterator[tuple[str, Any]]:
+    """The records in a value, each with the beginning of the paths of its fields."""
     kind, before = kind_of(value), f"{path}." if path else ""
     if depth > limits.JSON_DEPTH or kind == "set":
-        return []
-    found = [f"{before}{name}" for name in fields_at_default(value)] if kind == "record" else []
+        return
+    if kind == "record":
+        yield before, value
     for name, child in parts_of(value):
-        found += _defaults(child, f"{path}[]" if kind == "sequence" else f"{before}{name}", depth + 1)
-    return found
+        yield from _records(child, f"{path}[]" if kind == "sequence" else f"{before}{name}", depth + 1)

@@ -186,8 +186,10 @@ class Matcher:
         """Take the reusable record of a call other than that of a step."""
         reusable = self._replay.reusable
         found = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
-        if found is None and call.has_unstable_digest():
-            found = next(filter(call.can_reuse, reusable.with_name(call.kind, call.name)), None)
+        if found is None:
+            others = reusable.with_arguments(call.name, (call.digest or "")[:WHOLE], call.kind)
+            others = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else others
+            found = next(filter(call.can_reuse, others), None)
             if found is not None:
                 reusable.remove(found)
         return found

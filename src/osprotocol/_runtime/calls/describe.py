@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
+from osprotocol._lifecycle.calls import SUFFIX
 from osprotocol._lifecycle.state import START_STEP, RunState
 from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, excerpt, named, shown, titled, unpacked
 from osprotocol._runtime.calls.by_name import NAMES, changed_names, mark_in, mark_of, spellings
@@ -21,6 +22,7 @@ from osprotocol._runtime.calls.task_inputs import changed_inputs, input_mark, wi
 from osprotocol._runtime.records import MARK, Recorded, describe
 from osprotocol._runtime.replay import Replay
 from osprotocol._values.identity.copies import Copier
+from osprotocol._values.json import decode
 from osprotocol._values.large import expanded
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import StepDefinition, Workflow, step_definition
@@ -74,11 +76,14 @@ class Caller:
         return recorded.edition in (self.workflow.code, self.workflow._edition)
 
     def may_call(self, recorded: Recorded, besides: OperationCall) -> bool:
-        """Return whether the code still refers to the step or workflow of a record, other than inside a new step."""
+        """Return whether the code still refers to the operation of a record, other than inside a new step."""
         self._names = self._names or {}
         if besides.name not in self._names:
             self._names[besides.name] = names_used(self.workflow.function, self.scope, besides.name)
-        return (recorded.name or "").removeprefix(START_STEP) in self._names[besides.name]
+        name = (recorded.name or "").removeprefix(START_STEP)
+        if recorded.kind == "request" and recorded.begun is not None:
+            name = decode(recorded.begun.value).get("prompt", "").removesuffix(SUFFIX)
+        return name in self._names[besides.name]
 
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
         """Return the identity of a step's call, from its function and its live arguments."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import is_position
@@ -12,6 +12,7 @@ from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.failures import text_of
 from osprotocol._runtime.interruptions import CRASH
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
 from osprotocol._values.redaction import redact
@@ -25,6 +26,7 @@ NEW_ID = "ctx.id is new in each retry and fork, so use ctx.root_id for what has 
 _PROBLEMS = 5
 _EFFECTS = {
     INPUT: "to continue without these fields",
+    RENAME: "to lose the stored value",
     CRASH: "if the edit has neither moved nor replaced the step that comes next",
 }
 
@@ -50,6 +52,7 @@ class Difference(NamedTuple):
         may_replace: this code may replace the record as soon as no worker has the code that wrote it.
         is_same_code: this code also wrote the record.
         edit: how the call has changed, if its record can stand for it.
+        remedy: what to change in the code, if that is neither an option of a step nor a patch.
     """
 
     key: str
@@ -61,6 +64,7 @@ class Difference(NamedTuple):
     may_replace: bool = False
     is_same_code: bool = False
     edit: Edit | None = None
+    remedy: str | None = None
 
     @property
     def prompt(self) -> str:
@@ -86,11 +90,12 @@ class Difference(NamedTuple):
         return payload
 
 
-def advice_for(differences: Iterable[Difference]) -> list[str]:
+def advice_for(differences: Sequence[Difference]) -> list[str]:
     """Return what to change in the code, so that the runs with these differences continue."""
-    edited = [one for one in differences if not one.is_same_code and is_position(one.key)]
+    remedies = dict.fromkeys(one.remedy for one in differences if one.remedy)
+    edited = [one for one in differences if not (one.is_same_code or one.remedy) and is_position(one.key)]
     edits = [one.edit for one in edited if one.edit is not None and one.edit.decorator]
-    return [*lines_for(edits), *[PATCH_ADVICE] * (len(edits) < len(edited))]
+    return [*remedies, *lines_for(edits), *[PATCH_ADVICE] * (len(edits) < len(edited))]
 
 
 def difference_of(
@@ -120,8 +125,8 @@ def difference_of(
 
 
 def is_still_called(recorded: Recorded, asked: OperationCall, caller: Caller) -> bool:
-    """Return whether a record is that of another step or workflow, which the code may call later."""
-    return recorded.kind != "request" and recorded.name != asked.name and caller.may_call(recorded, asked)
+    """Return whether a record is that of another step, workflow or wait, which the code may call later."""
+    return recorded.description != asked.description and caller.may_call(recorded, asked)
 
 
 def after_crash(position: str, asked: OperationCall, caller: Caller) -> Difference:

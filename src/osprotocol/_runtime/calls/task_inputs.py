@@ -7,7 +7,6 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._definition.call_parameters import POSITIONAL
-from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.calls.by_name import digests_in, digests_of, mark_in, mark_with
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
@@ -15,9 +14,9 @@ from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
 
 
-def input_mark(task: Workflow[..., Any], data: bytes) -> str:
+def input_mark(data: bytes) -> str:
     """Return the mark with a digest of each argument. The task's own run may be deleted before its caller ends."""
-    return mark_with(_digests(task, data))
+    return mark_with(_digests(data))
 
 
 def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> set[str] | None:
@@ -25,10 +24,10 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
 
     The `stored` input of the record's run is read with the current types, so that a new default is no change.
     """
-    now, known = _digests(task, data), digests_in(recorded) if mark_in(recorded) else None
+    now, known = _digests(data), digests_in(recorded) if mark_in(recorded) else None
     old, new = decode(stored or "null"), decode(data)
     if known is None and isinstance(old, dict):
-        known = digests_of({name: value for name, value in old.items() if name != POSITIONAL})
+        known = _digests(encode(old))
     if known is None:
         return None
     changed = {name for name in now.keys() | known.keys() if now.get(name) != known.get(name)}
@@ -38,7 +37,7 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
             with suppress(InvalidValueError):
                 arguments = task.parameters.load(encode(before | ({name: old[name]} if name in known else {})))
                 again = task.parameters.dump(*arguments, lambda what, losses: None)
-                changed -= {name} if _digests(task, again).get(name) == now[name] else set()
+                changed -= {name} if _digests(again).get(name) == now[name] else set()
     return changed
 
 
@@ -48,10 +47,5 @@ def without_spelling(data: str | bytes) -> bytes:
     return re.sub(rb',"%s":\d+(?=}\s*$)' % POSITIONAL.encode(), b"", text)
 
 
-def _digests(task: Workflow[..., Any], data: bytes) -> dict[str, str]:
-    fields = decode(data)
-    fields.pop(POSITIONAL, None)
-    if task.parameters.has_sets:  # the JSON of a set has a different order in each process
-        values = task.parameters._values(task.parameters.load(data))
-        fields |= Arguments((), {name: values[name] for name in fields.keys() & values.keys()}).data[1]
-    return digests_of(fields)
+def _digests(data: str | bytes) -> dict[str, str]:
+    return digests_of({name: value for name, value in decode(data).items() if name != POSITIONAL})

@@ -28,16 +28,14 @@ def check_type(
     may_guess = written.checksum and (written.rivals or members.rivals)
     for name in members.tag(decode(data), written) if may_guess else ():
         if receiver is None or name in written.keys_by_class:  # else it was only ever the sender's class
-            text = (
-                f"The stored {codec.what} has a {name}, which its type no longer names. Keep a class {name} in the "
-                f"union; if you renamed it, add: class {name}(NewName): pass"
-            )
-            attempt.stop_for_mismatch(Difference(key, f"a {name}", f"a type without {name}", text, {}))
+            text = f"The stored {codec.what} has a {name}, which its type no longer names"
+            remedy = f"Keep a class {name} in the union; if you renamed it, add: class {name}(NewName): pass"
+            attempt.stop_for_mismatch(Difference(key, f"a {name}", f"a type without {name}", text, {}, remedy=remedy))
             raise Unwind
     for rename in renamed_fields(codec, data, value, written, is_received=receiver is not None):
         difference = _difference(key, codec.what, rename)
         if not rename.is_proven:
-            attempt.claim.warn_once(difference.text)
+            attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
         elif difference.accept not in attempt.replay.accepted_renames:
             attempt.stop_for_mismatch(difference)
             raise Unwind
@@ -51,12 +49,9 @@ def _difference(key: str, what: str, rename: Rename) -> Difference:
         f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former]))}))]"
         for name, keys in rename.keys_by_defaulted.items()
     )
-    text = (
-        f"The stored {what} has {old}, which {rename.owner} no longer reads, and lacks {new}, so the default would "
-        f"apply. If you renamed a field, declare it as {lines}"
-    )
+    text = f"The stored {what} has {old}, which {rename.owner} no longer reads, and {new} would take its default"
+    remedy = f"If you renamed a field of {rename.owner}, declare it as {lines}"
     recorded, asked = f"a {rename.owner} with {old}", f"a {rename.owner} with {new}"
     problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]
-    return Difference(
-        key, recorded, asked, text, {"problems": problems}, (RENAME, digest(f"{recorded} {asked}".encode()))
-    )
+    accept = RENAME, digest(f"{recorded} {asked}".encode())
+    return Difference(key, recorded, asked, text, {"problems": problems}, accept, remedy=remedy)

@@ -78,7 +78,7 @@ class RunCall(OperationCall):
     def marked_digest(self) -> str:
         """Its digest, followed by those of a task's arguments."""
         if self.names is None:
-            self.names = input_mark(self.workflow, self.data) if self.workflow._is_task else ""
+            self.names = input_mark(self.data) if self.workflow._is_task else ""
         return f"{self.digest}{self.names}"
 
     @property
@@ -223,9 +223,10 @@ class _ChildCall(RunCall):
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
     """Return whether the run that a record names has this input."""
     stored = _stored_input(attempt, recorded)
-    if stored is not None and workflow._is_task:
-        stored, data = (without_spelling(stored[0]).decode(), stored[1]), without_spelling(data)
-    return is_same_input(recorded, stored, workflow, data)
+    if is_same_input(recorded, stored, workflow, data):
+        return True
+    bare = (without_spelling(stored[0]).decode(), stored[1]) if stored and workflow._is_task else None
+    return bare is not None and is_same_input(recorded, bare, workflow, without_spelling(data))
 
 
 def _stored_input(attempt: Attempt, recorded: Recorded) -> tuple[str, str] | None:

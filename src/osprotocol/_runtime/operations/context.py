@@ -26,6 +26,7 @@ from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.hosting.hosted import host, hosting
+from osprotocol._runtime.operations.approvals import ask_approval
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
@@ -34,7 +35,7 @@ from osprotocol._runtime.operations.fan_out import FanOut, check_finished, check
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.matching import check_recorded, take_reusable
 from osprotocol._runtime.operations.patches import Patch
-from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
+from osprotocol._runtime.operations.requests import ask_input, ask_message
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.starts import start_run

@@ -26,9 +26,8 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
         nonlocal stored, unknown
         parameters = attempt.claim.workflow.parameters  # resolves annotations, which may fail too
         try:
-            return parameters, parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(
-                data
-            )
+            found = parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(data)
+            return parameters, found
         except InvalidValueError as error:
             if provenance_of(data).checksum and not parameters.has_unknown(error):
                 return parameters.lenient, parameters.lenient.load(data)

@@ -99,6 +99,7 @@ class Codec(Generic[T]):
         what: how errors name the value, for example "result of step 'load'".
         is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
         undeclared: the fields of the type that have no declared type themselves.
+        is_input: its JSON gets a digest, so the sets in it are written in order.
 
     Attributes:
         has_classes: whether the type has a model or a dataclass; known after its first use.
@@ -116,13 +117,21 @@ class Codec(Generic[T]):
         "what",
     )
 
-    def __init__(self, annotation: Any, what: str, *, is_exact: bool = False, undeclared: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        annotation: Any,
+        what: str,
+        *,
+        is_exact: bool = False,
+        undeclared: Collection[str] = (),
+        is_input: bool = False,
+    ) -> None:
         self.annotation, self.what = annotation, what
         self.is_checked, self.has_classes = annotation is Any, False
         self._is_exact = is_exact or annotation in EXACT or annotation is bytes
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
-        self._is_input = what[:9] == "input of "  # its JSON has a digest
+        self._is_input = is_input
 
     def prepare(self) -> CompiledType:
         """Compile the type. That happens with its first use, when all names in it have to exist.

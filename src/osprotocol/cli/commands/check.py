@@ -108,7 +108,7 @@ def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None
         write(f"    {', '.join(ids[:_MAX_LISTED_RUNS])}{more}")
     if len(by_frequency) > _MAX_LISTED_PROBLEMS:
         write(f"  and {len(by_frequency) - _MAX_LISTED_PROBLEMS} more reasons; --json lists all")
-    for advice in advice_for(difference for one in stopped for difference in one.differences):
+    for advice in advice_for([difference for one in stopped for difference in one.differences]):
         write(f"  {clean(advice)}.")
 
 
