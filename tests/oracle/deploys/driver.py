@@ -1,8 +1,12 @@
-"""Plays a story on an engine: a worker with the old code, the replay check, and a worker with the new code."""
+"""Plays a story on an engine: a worker with the old code, the replay check, and a worker with the new code.
+
+If the run stops, the story has a sequel: a person takes every `accept` that is offered.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import copy
 import logging
 import math
 from collections.abc import Iterator
@@ -13,7 +17,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from unittest import mock
 
-from osprotocol import Cancel, Execution, step, task, workflow
+from osprotocol import Cancel, Execution, current_step, step, task, workflow
 from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.hosting import hosted as hosting
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
@@ -69,6 +73,11 @@ class Outcome:
         failed_draws: the labels of the draws of the run that failed.
         open_at_deploy: the ids of requests.
         stopped_run: the id of the run that asks for attention.
+        payload: of the attention request.
+        interrupted: the labels of the steps that were executing at the deploy.
+        accepted: the payloads of the attention requests that got `accept`.
+        is_rolled_back: the old code was deployed again.
+        sequel: what came of accepting or rolling back. The other attributes tell the story up to the first stop.
     """
 
     world: World
@@ -85,6 +94,16 @@ class Outcome:
     failed_draws: list[str] = field(default_factory=list)
     open_at_deploy: set[str] = field(default_factory=set)
     stopped_run: str = ""
+    payload: dict[str, Any] = field(default_factory=dict)
+    interrupted: list[str] = field(default_factory=list)
+    accepted: list[dict[str, Any]] = field(default_factory=list)
+    is_rolled_back: bool = False
+    sequel: Outcome | None = None
+
+    @property
+    def doubts_a_kill(self) -> bool:
+        """Whether the run asks because a step may have been executing when its worker died."""
+        return self.status == "attention" and bool(self.payload.get("interrupted"))
 
 
 def outcome_of(story: Story, database: str) -> Outcome:
@@ -101,18 +120,54 @@ def outcome_of(story: Story, database: str) -> Outcome:
             loop.run_until_complete(asyncio.wait_for(play.play(folder), PATIENCE_S))
         except TimeoutError:
             play.outcome.status = "busy"
-    return play.outcome
+    return play.first_stop or play.outcome
+
+
+class _Worker(Process):
+    """A process that is at rest while its slow steps wait for the clock."""
+
+    world: World
+
+    @property
+    def _is_still(self) -> bool:
+        if not self.world.in_flight:
+            return super()._is_still
+        worker = self.engine.worker
+        active = [one.scheduler for one in worker.attempts.values() if not (one.residence.is_idle or one.claim.is_over)]
+        return (
+            self.engine.writer.is_idle
+            and not worker.tasks.pending
+            and all(one.busy and not one.runnable for one in active)
+            and sum(one.busy for one in active) <= len(self.world.in_flight)
+        )
+
+    async def close(self) -> None:
+        if self.world.in_flight:
+            self.engine.shutdown._deadline_s = 0  # a grace time of 0 would also rush the last commit
+        await super().close()
+
+
+async def _sleep_until(clock: ManualClock, at_ms: int) -> None:
+    is_due = asyncio.Event()
+    clock.call_at(START_US + at_ms * 1_000, is_due.set)
+    await is_due.wait()
 
 
 class _Play:
     def __init__(self, story: Story, database: str) -> None:
         self._story, self._database = story, database
         self._clock = clock = ManualClock(START_US)
-        self._world = World(lambda: (clock.now() - START_US) // 1_000)
+        self._world = World(
+            lambda: (clock.now() - START_US) // 1_000,
+            current_key=lambda: current_step().idempotency_key,
+            sleep_until=lambda at_ms: _sleep_until(clock, at_ms),
+        )
         self._deploy_ms, self._cancel_ms = story.deploy_ms, story.cancel_ms or math.inf
         self._run_id, self._processes = "", 0
         self._entry: Any = None
         self.outcome = Outcome(self._world)
+        self.first_stop: Outcome | None = None
+        self._attention: Any = None
 
     async def play(self, folder: Path) -> None:
         outcome, (old, new) = self.outcome, self._story.sources
@@ -130,6 +185,11 @@ class _Play:
                 outcome.answers_checked = len(outcome.answered)
             self._world.seen.clear()
             await live(self._process(), self._after)
+        if outcome.doubts_a_kill:
+            self._begin_sequel()
+            outcome.is_rolled_back = True
+            with self._deployed(old, folder / "old again"):
+                await live(self._process(), self._finish)
 
     @contextmanager
     def _deployed(self, source: str, folder: Path) -> Iterator[None]:
@@ -143,11 +203,16 @@ class _Play:
     def _process(self, *, worker: bool = True) -> Process:
         self._processes += 1
         linger_ms = 0 if self._story.parks else _IN_MEMORY_MS
-        return Process(self._database, self._clock, worker=worker, linger_ms=linger_ms, ids=Ids(self._processes))
+        process = _Worker(self._database, self._clock, worker=worker, linger_ms=linger_ms, ids=Ids(self._processes))
+        process.world = self._world
+        return process
 
     async def _before(self, worker: Process) -> None:
         self._run_id = (await self._entry.start("topic", 1)).id
         await self._attend(worker, self._deploy_ms)
+        self.outcome.interrupted = list(self._world.in_flight)
+        if self._story.kills:
+            worker.stop()
 
     async def _between(self, client: Process) -> None:
         if self.outcome.status:
@@ -160,6 +225,26 @@ class _Play:
             await self._answer(client)
 
     async def _after(self, worker: Process) -> None:
+        outcome = self.outcome
+        await self._finish(worker)
+        while outcome.status == "attention" and "accept" in outcome.payload and len(outcome.accepted) < _MOST_TURNS:
+            # Here `accept` states that the edit has not moved or changed a running step.
+            if outcome.doubts_a_kill and outcome.interrupted and not self._story.is_safe:
+                return
+            payload = outcome.payload
+            self._begin_sequel()
+            outcome.accepted.append(payload)
+            await self._attention.respond("accept", by="ann")
+            await self._finish(worker)
+
+    def _begin_sequel(self) -> None:
+        outcome = self.outcome
+        if self.first_stop is None:
+            self.first_stop = copy.deepcopy(outcome)
+            self.first_stop.sequel = outcome
+        outcome.status, outcome.reason, outcome.text, outcome.payload = "", "", "", {}
+
+    async def _finish(self, worker: Process) -> None:
         await self._attend(worker, math.inf)
         if self.outcome.status == "failed" and self._world.is_down and "outage" in self.outcome.text:
             await self._retry(worker)
@@ -188,16 +273,16 @@ class _Play:
             await worker.rest()
             rows = await worker.engine.readers.read_small(lambda db: db.rows(_REQUESTS, ()))
             outcome.requests = [Asked(*row) for row in rows]
-            if attention := [one for one in outcome.requests if one.kind == "attention"]:
+            if attention := [one for one in outcome.requests if self._needs_attention(one)]:
                 _, request = await worker.client.find_request(attention[0].id)
                 outcome.status, outcome.reason, outcome.text = "attention", request.payload["reason"], request.prompt
-                outcome.stopped_run = request.run_id
+                outcome.stopped_run, outcome.payload, self._attention = request.run_id, request.payload, request
                 return
             if await self._answer(worker):
                 continue
             if (await run.refresh()).status.is_final:
                 outcome.status, outcome.text = str(run.status), str(run.snapshot.error or "")
-                if outcome.status == "cancelled":
+                if outcome.status == "cancelled" and self.first_stop is None:
                     await self._note_mismatch(run)
                 return
             if self._world.now_ms() >= until_ms:
@@ -207,6 +292,10 @@ class _Play:
             elif not self._jump(min(until_ms, self._cancel_ms, *(one.due_ms for one in self._open()))):
                 break
         outcome.status, outcome.text = "stuck", f"{run.status}: {run.waiting_on}"
+
+    def _needs_attention(self, request: Asked) -> bool:
+        """Up to the first stop, even a request that was withdrawn counts."""
+        return request.kind == "attention" and (request.status == "open" or self.first_stop is None)
 
     async def _note_mismatch(self, run: Execution[Any]) -> None:
         """A cancelled run asks nobody. It ends at a mismatch, and only its journal says so."""

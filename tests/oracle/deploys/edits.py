@@ -5,10 +5,23 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from random import Random
 
-from tests.oracle.deploys.trees import CLEANUPS, GROUPS, REQUESTS, Block, Grower, rewritten, unwrapped, walk
+from tests.oracle.deploys.trees import (
+    CLEANUPS,
+    GROUPS,
+    MAILS,
+    REQUESTS,
+    UNIONS,
+    Block,
+    Grower,
+    rewritten,
+    unwrapped,
+    walk,
+)
 
 ARBITRARY = ("insert", "delete", "wrap", "unwrap", "move", "reorder")
 PATCHED = ("patched insert", "patched delete", "patched move", "remove a patch")
+LATE = ("late patch of an insert", "late patch of a delete", "late patch of a replacement")
+"""The run began with the new code, and the deploy adds the `ctx.patched` that was forgotten."""
 OF_WAITS = {
     "duration": ("sleep",),
     "text": ("approval", "input"),
@@ -29,6 +42,44 @@ OF_DEFINITIONS = {
     "add an attribute": {"    code = 1\n": "    code = 1\n    added = 5\n"},
 }
 """Replacements in the source."""
+_ALIASES = "Annotated[bool, Field(validation_alias=AliasChoices('silent', 'opted_out'))]"
+_UNPAID = "class Unpaid:\n    label: str"
+_IGNORING = {
+    f"@{kind}\nasync def {name}(": f"@{kind}(ignore_changes=('text', 'footer'))\nasync def {name}("
+    for kind, name in (("step", "mail"), ("task", "post"))
+}
+_TYPO = {"'Helo'": "'Hello'"}
+OF_UNIONS = {
+    "reorder a union": {"Paid | Unpaid": "Unpaid | Paid"},
+    "add a member": {"Paid |": "Due | Paid |", "class Paid:": "class Due:\n    label: str\n\n@dataclass\nclass Paid:"},
+    "remove a member": {"Paid | ": ""},
+    "add a field to a member": {_UNPAID: f"{_UNPAID}\n    added: int = 5"},
+}
+OF_FIELDS = {
+    "rename a field": {"opted_out": "silent"},
+    "rename a field with an alias": {".opted_out": ".silent", "opted_out: bool": f"silent: {_ALIASES}"},
+}
+IGNORED = {
+    "ignore a changed argument": {**_IGNORING, **_TYPO},
+    "ignore an added argument": {**_IGNORING, "'Helo'": "'Helo', footer='Bye'"},
+    "ignore a removed argument": {**_IGNORING, ", 'Helo'": "", ", text=''": "", ", text: str = ''": ""},
+}
+OF_ARGUMENTS = {
+    **IGNORED,
+    "change an argument": _TYPO,
+    "pass by keyword": {
+        "'Helo'": "text='Helo'",
+        **{f"step({name}, ": f"step({name}, label=" for name in ("do", "transfer")},
+    },
+}
+AFFECTED = {
+    **dict.fromkeys(OF_UNIONS, UNIONS),
+    **dict.fromkeys(OF_FIELDS, ("profile",)),
+    **dict.fromkeys(OF_ARGUMENTS, MAILS),
+}
+"""By edit of values, the kinds of statements that it changes."""
+UNGUARDED = ("rename a field", "change an argument")
+_REPLACEMENTS = OF_DEFINITIONS | OF_UNIONS | OF_FIELDS | OF_ARGUMENTS
 _WRAPPERS = (*GROUPS, *CLEANUPS, "first", "first", "host")
 _FIRST_NEW = 1_000
 
@@ -50,7 +101,7 @@ class Edit:
 
     def tree(self, old: Block) -> Block | None:
         """The new program, or None if the edit does not fit the old one."""
-        if self.kind == "none" or self.kind in OF_DEFINITIONS:
+        if self.kind == "none" or self.kind in _REPLACEMENTS:
             return old
         if self.kind in ("move", "reorder", "patched move"):
             return self._moved(old)
@@ -73,6 +124,12 @@ class Edit:
                 new = random.choice((tuple, reversed))((grower.node("if new", (grower.statement(1),)), node))
             case "patched delete":
                 new = (grower.node("if old", (node,)),)
+            case "late patch of an insert":
+                new = (grower.node("if new", (node,)),)
+            case "late patch of a delete":
+                new = grower.node("if old", (grower.statement(1),)), node
+            case "late patch of a replacement":
+                new = (grower.node("if new else", (node,), (grower.statement(1),)),)
             case "remove a patch" if node.kind == "patched":
                 new = unwrapped(node)
             case change if node.kind in OF_WAITS.get(change, ()):
@@ -101,7 +158,7 @@ class Edit:
 
     def text(self, source: str) -> str:
         """The source with the edit's changes to definitions."""
-        for old, new in OF_DEFINITIONS.get(self.kind, {}).items():
+        for old, new in _REPLACEMENTS.get(self.kind, {}).items():
             source = source.replace(old, new)
         return source
 

@@ -76,6 +76,14 @@ class Plain(World):
         self.branch_by_label[label] = _branch.get()
         return super().effect(label, reference)
 
+    async def slow_effect(self, label: str) -> str:
+        try:
+            await self.sleep(delay_s(label))
+        except asyncio.CancelledError:
+            self.is_certain = False  # an engine may let the step finish
+            raise
+        return self.effect(label)
+
     async def tasks(self, *branches: Coroutine[Any, Any, None], race: bool) -> None:
         self._begin()
         await super().tasks(*(self._in_branch(branch, race) for branch in branches), race=race)
@@ -108,9 +116,10 @@ class Plain(World):
         await function(label)
         del self.branch_by_label[label]
 
-    async def run(self, function: Callable[..., Any], label: str) -> None:
+    async def run(self, function: Callable[..., Any], *args: Any) -> Any:
         self._begin()
-        await function(self, label)
+        is_workflow = "ctx" in inspect.signature(function).parameters
+        return await (function(self, *args) if is_workflow else function(*args))
 
     async def host(self, code: Coroutine[Any, Any, None]) -> None:
         await code
@@ -130,7 +139,7 @@ class Plain(World):
         self.is_certain &= self.now_ms() < self._cancel_ms  # a cancelled run asks nobody, and ends here
         await self.sleep(delay_s(label))
 
-    async def wait_for_approval(self, label: str) -> Any:
+    async def wait_for_approval(self, label: str, approvers: Any = None) -> Any:
         await self._ask(label)
         return SimpleNamespace(approved=answer_to("approval", label))
 

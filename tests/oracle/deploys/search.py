@@ -5,11 +5,20 @@ from __future__ import annotations
 from collections import Counter
 
 from tests.oracle.deploys.driver import Outcome, outcome_of
+from tests.oracle.deploys.edits import IGNORED, LATE, OF_FIELDS, OF_UNIONS
 from tests.oracle.deploys.stories import Story, story_of
+from tests.oracle.deploys.trees import has_set, walk
 from tests.oracle.deploys.verdict import Fault, expected_of, fault_in
 from tests.oracle.search import Databases, Departure, sqlite
 
 _SHRINKS = 300
+_EDITS_BY_MARK = {
+    "edited unions": OF_UNIONS,
+    "renamed fields": OF_FIELDS,
+    "ignored changes": IGNORED,
+    "keywords": ("pass by keyword",),
+    "late patches": LATE,
+}
 
 
 def judged(story: Story, databases: Databases = sqlite) -> tuple[Outcome, Fault | None]:
@@ -48,4 +57,12 @@ def check(seed: int, databases: Databases = sqlite) -> Counter[str]:
     reached["retries"] += outcome.retried_ms is not None
     reached["replay checks"] += outcome.checked is not None
     reached["compared with plain Python"] += expected_of(story, outcome) is not None
+    reached.update(name for name, kinds in _EDITS_BY_MARK.items() if story.edit.kind in kinds)
+    reached["steps interrupted by a kill" if story.kills else "steps interrupted by a stop"] += len(outcome.interrupted)
+    reached["sets in another order"] += any(
+        has_set(node) and story.has_begun(node.number) for node, _ in walk(story.old)
+    )
+    if sequel := outcome.sequel:
+        reached.update("accepts after a kill" if one.get("interrupted") else "accepts" for one in sequel.accepted)
+        reached["rollbacks"] += sequel.is_rolled_back
     return reached

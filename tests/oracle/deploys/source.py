@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 
-from tests.oracle.deploys.trees import Block, Node
+from tests.oracle.deploys.trees import Block, Node, has_set
 from tests.oracle.deploys.world import delay_s
 
 _IMPORTS = """\
@@ -13,7 +13,7 @@ import asyncio
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Annotated
-from pydantic import Field"""
+from pydantic import AliasChoices, Field"""
 _DEFINITIONS = {
     r"\bheld\(": """\
 @asynccontextmanager
@@ -47,6 +47,34 @@ class Declined(Exception):
 @step(raises=(Declined,))
 async def decline(label):
     raise Declined(label)""",
+    r"\(transfer,": "@step\nasync def transfer(label):\n    return await world.slow_effect(label)",
+    r"\(mail,": "@step\nasync def mail(label, text='', footer=''):\n    return world.effect(label)",
+    r"\(post,": "@task\nasync def post(label: str, text: str = '', footer: str = ''):\n    return world.effect(label)",
+    r"\(greet,": "@step\nasync def greet(label, names: list[str]):\n    return world.effect(label)",
+    r"\(invite,": "@task\nasync def invite(label: str, names: list[str]):\n    return world.effect(label)",
+    r"\(look_up,": """\
+@dataclass
+class Profile:
+    label: str
+    opted_out: bool = False
+
+@step
+async def look_up(label) -> Profile:
+    return Profile(world.effect(label), True)""",
+    r"\(settle,": "@step\nasync def settle(label) -> Paid | Unpaid:\n    return Unpaid(world.effect(label))",
+    r"\(relay,": """\
+@task
+async def relay(bill: Paid | Unpaid) -> Paid | Unpaid:
+    world.effect(bill.label)
+    return bill""",
+    r"\bUnpaid\b": """\
+@dataclass
+class Paid:
+    label: str
+
+@dataclass
+class Unpaid:
+    label: str""",
 }
 _MAIN = """\
 @workflow(cancel=PATIENT)
@@ -63,6 +91,14 @@ _STATEMENTS = {
     "step": "world.see({label}, await ctx.step(do, {label}))",
     "thread": "world.see({label}, (await ctx.step(book, Slip({label}))).label)",
     "outage": "world.see({label}, await ctx.step(call, {label}))",
+    "slow": "world.see({label}, await ctx.step(transfer, {label}))",
+    "mail": "world.see({label}, await ctx.step(mail, {label}, 'Helo'))",
+    "mail task": "world.see({label}, await ctx.run(post, {label}, 'Helo'))",
+    "set": "world.see({label}, await ctx.step(greet, {label}, world.team()))",
+    "set task": "world.see({label}, await ctx.run(invite, {label}, world.team()))",
+    "profile": "got = await ctx.step(look_up, {label})\nworld.read({label}, got, got.opted_out)",
+    "union": "got = await ctx.step(settle, {label})\nworld.read({label}, got, type(got) is Unpaid)",
+    "union task": "got = await ctx.run(relay, Unpaid({label}))\nworld.read({label}, got, type(got) is Unpaid)",
     "declined": "try:\n    await ctx.step(decline, {label})\nexcept Declined:\n    pass",
     "map": "for item in await ctx.map(do, ['one ' + {label}, 'two ' + {label}]):\n    world.see(item, item)",
     "start": "await ctx.start(notify, 'started ' + {label})\nworld.see('started ' + {label}, 'started ' + {label})",
@@ -71,7 +107,7 @@ _STATEMENTS = {
     "random": "world.see({label}, await ctx.step(pay, {label}, world.drawn({label}, ctx.random())))",
     "now": "world.see({label}, await ctx.step(pay, {label}, world.drawn({label}, ctx.now())))",
     "sleep": "await ctx.sleep({seconds}{change})",
-    "approval": "world.see({label}, (await ctx.wait_for_approval({label}{text}{change})).approved)",
+    "approval": "world.see({label}, (await ctx.wait_for_approval({label}{text}{team}{change})).approved)",
     "input": "world.see({label}, await ctx.wait_for_input({label}{text}, {type}{change}))",
     "message": "world.see({label}, await ctx.wait_for_message({label}, {type}, key='key'{change}))",
     "child": "await ctx.run(child{n}, {label})",
@@ -89,6 +125,7 @@ _STATEMENTS = {
     "if not errors": "if not errors:\n{0}",
     "patched": "if ctx.patched('patch-{n}'):\n{0}",
     "if new": "if ctx.patched('new'):\n{0}",
+    "if new else": "if ctx.patched('new'):\n{0}\nelse:\n{1}",
     "if old": "if not ctx.patched('new'):\n{0}",
 }
 _CHANGES = {
@@ -124,6 +161,7 @@ def source_of(program: Block, *, earlier: Block = (), traced: bool = False) -> s
             label=f"{'f' * bool(suffix)}'{number}{suffix}'",
             seconds=delay_s(str(number)) if node.kind == "sleep" else 0,
             text=" + '?'" * (node.change == "text"),
+            team=", approvers=world.team()" * has_set(node),
             type="float" if node.change == "type" else "int",
             change=_CHANGES.get(node.change, ""),
         )

@@ -9,12 +9,13 @@ from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from random import Random
 
-from tests.oracle.deploys.edits import ARBITRARY, OF_DEFINITIONS, OF_WAITS, PATCHED, Edit
+from tests.oracle.deploys.edits import AFFECTED, ARBITRARY, LATE, OF_DEFINITIONS, OF_WAITS, PATCHED, UNGUARDED, Edit
 from tests.oracle.deploys.plain import Plain
 from tests.oracle.deploys.source import source_of
-from tests.oracle.deploys.trees import HOSTS, Block, Grower, is_valid, kinds_in, rewritten, unwrapped, walk
+from tests.oracle.deploys.trees import HOSTS, WITH_VALUES, Block, Grower, is_valid, kinds_in, rewritten, unwrapped, walk
 
 _EDITS = (*ARBITRARY * 6, *("wrap", "delete") * 3, *PATCHED * 3, *OF_WAITS, *OF_WAITS, *OF_DEFINITIONS)
+_EDITS += (*LATE * 3, *AFFECTED, *AFFECTED, *UNGUARDED, "pass by keyword")
 _MOST_STATEMENTS = 18
 _plain = lru_cache(maxsize=8)(Plain)
 
@@ -28,6 +29,7 @@ class Story:
         cancel: how many waits end before the run is cancelled.
         parks: the run leaves memory at every wait.
         is_late: the next answer arrives before the new worker does.
+        kills: the deploy kills the old worker. Otherwise it stops it cleanly, with no time for running steps.
     """
 
     old: Block
@@ -36,6 +38,7 @@ class Story:
     cancel: int | None = None
     parks: bool = False
     is_late: bool = False
+    kills: bool = False
 
     @cached_property
     def new(self) -> Block | None:
@@ -77,6 +80,9 @@ class Story:
             hosted = [node for node, around in walk(self.old) if any(outer.kind in HOSTS for outer in around)]
             groups = [node.number for node in hosted if node.kind in ("gather", "first")]
             return not any(self.has_begun(number) or not self.undisturbed.is_certain for number in groups)
+        if edit.kind in UNGUARDED:
+            affected = [node.number for node, _ in walk(self.old) if node.kind in AFFECTED[edit.kind]]
+            return self.undisturbed.is_certain and not any(map(self.has_begun, affected))
         if edit.kind not in (*ARBITRARY, *OF_WAITS, "patched move") or edit.kind == "duration":
             return True
         if not self.undisturbed.is_certain:
@@ -91,7 +97,7 @@ class Story:
 
     def smaller(self) -> Iterator[Story]:
         """Stories that lack one thing of this one."""
-        simpler = [{"edit": Edit("none")}, {"cancel": None}, {"parks": False}, {"is_late": False}]
+        simpler = [{"edit": Edit("none")}, {"cancel": None}, {"parks": False}, {"is_late": False}, {"kills": False}]
         stories = [replace(self, **change) for change in simpler]
         for node, _ in walk(self.old):
             for rest in dict.fromkeys(((), *node.blocks, unwrapped(node))):
@@ -105,6 +111,7 @@ class Story:
         lines = difflib.ndiff(*(source.splitlines() for source in self.sources))
         when = f"at {self.deploy_ms} ms" if self.deploy_ms < math.inf else "before the retry"
         facts = f"# edit {self.edit.kind!r}, deployed {when}; {self.cancel_ms=}, {self.parks=}, {self.is_late=}"
+        facts += f", {self.kills=}"
         return "\n".join([*(line.rstrip() for line in lines if line[0] != "?"), facts.replace("self.", "")])
 
 
@@ -113,8 +120,12 @@ def story_of(seed: int) -> Story:
     random = Random(seed)
     kind = random.choice(_EDITS) if seed % 6 else "none"
     fate = random.choice(("waits", "waits", "waits", "fails", "fails", "is cancelled"))
+    interrupts = random.random() < 0.25
+    kills = random.random() < (0.5 if interrupts else 0.1)
+    favorites = AFFECTED.get(kind) or random.choice(((), WITH_VALUES))
+    favorites += ("slow",) * interrupts * max(1, len(favorites))
     while True:
-        grower = Grower(random, random.randrange(1, 900))  # the numbers decide how long the waits take
+        grower = Grower(random, random.randrange(1, 900), favorites)  # the numbers decide how long the waits take
         old = grower.failing() if fate == "fails" else grower.block(3, 3, waits=True)
         numbers = [node.number for node, _ in walk(old)]
         if len(numbers) > _MOST_STATEMENTS or not is_valid(old):
@@ -124,9 +135,11 @@ def story_of(seed: int) -> Story:
         waits = len(Story(old, Edit("none")).undisturbed.moments)
         cancel = random.randrange(waits) if waits and fate == "is cancelled" else None
         deploy = waits if fate == "fails" and random.random() < 0.7 else random.randrange(waits or 1)
-        story = Story(old, Edit("none"), deploy, cancel, random.random() < 0.5, random.random() < 0.25)
+        story = Story(old, Edit("none"), deploy, cancel, random.random() < 0.5, random.random() < 0.25, kills)
         spans = story.undisturbed.spans
         current = [one for one in numbers if any(began < story.deploy_ms < ended for began, ended in spans[one])]
+        if interrupts and not any(node.kind == "slow" and node.number in current for node, _ in walk(old)):
+            continue
         for _ in range(5):
             target = random.choice(current if current and random.random() < 0.4 + 0.5 * (kind in OF_WAITS) else numbers)
             other = random.choice(numbers) if kind in ("move", "reorder", "patched move") else 0

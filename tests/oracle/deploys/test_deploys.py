@@ -8,10 +8,13 @@ from tests.oracle.deploys.stories import Story
 from tests.oracle.deploys.trees import Node
 
 STEP, SLEEP, MESSAGE, REJECTED = Node("step", 1), Node("sleep", 2), Node("message", 3), Node("approval", 7)
+SLOW = Node("slow", 4)
 COLLECTED = Node("collect", 20, ((Node("outage", 21), STEP),))
 HOLDERS = tuple((Node("with", number, ((Node("sleep", number + 1),),)),) for number in (30, 40))
 IN_A_RACE = 9
 """A seed with which the edit `wrap` chooses `ctx.first`."""
+A_STEP = 2
+"""A seed with which the edit `insert` chooses a plain step."""
 STORIES = {
     "an open wait is wrapped in a race": Story((MESSAGE,), Edit("wrap", 3, seed=IN_A_RACE)),
     "a child is wrapped in a race": Story((Node("child", 20, ((STEP, SLEEP),)),), Edit("wrap", 20, seed=IN_A_RACE)),
@@ -19,6 +22,14 @@ STORIES = {
     "a retry shifts a draw": Story((COLLECTED, Node("uuid", 22)), Edit("none")),
     "a loser has cleanup": Story((Node("first", 20, HOLDERS),), Edit("none")),
     "one patch has two lines": Story((STEP, SLEEP), Edit("patched move", 1, 2)),
+    "a patch is added late": Story((STEP, SLEEP), Edit("late patch of a replacement", 1)),
+    "a step is inserted before one that was stopped": Story((SLOW,), Edit("insert", 4, seed=A_STEP)),
+    "a step is inserted before one that was killed": Story((SLOW,), Edit("insert", 4, seed=A_STEP), kills=True),
+    "a patch removes a step that was killed": Story((SLOW, STEP), Edit("patched delete", 4), kills=True),
+    "a record is accepted for an inserted step": Story((STEP, SLEEP), Edit("insert", 1, seed=A_STEP)),
+    "a union gets a member": Story((Node("union", 1), SLEEP), Edit("add a member")),
+    "a field is renamed": Story((Node("profile", 1), SLEEP), Edit("rename a field")),
+    "a set changes its order": Story((Node("set task", 1), SLEEP), Edit("none")),
 }
 
 

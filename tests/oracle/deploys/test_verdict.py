@@ -22,14 +22,25 @@ ANSWER = "2", answer_to("input", "2")
 STOPS = {"status": "attention", "reason": "mismatch", "stopped_run": "run"}
 
 
-def outcome(effects: tuple[Effect, ...] = (PAID, DONE), seen: tuple[Any, ...] = (ANSWER,), **facts: Any) -> Outcome:
-    world = World(lambda: 0, effects=list(effects), seen=set(seen))
+def outcome(
+    effects: tuple[Effect, ...] = (PAID, DONE),
+    seen: tuple[Any, ...] = (ANSWER,),
+    keys: tuple[Any, ...] = (),
+    misread: tuple[str, ...] = (),
+    **facts: Any,
+) -> Outcome:
+    world = World(lambda: 0, effects=list(effects), seen=set(seen), keys=list(keys), misread=list(misread))
     return replace(Outcome(world, "completed", answered=[ASKED]), **facts)
 
 
 FORBIDDEN = {
     "effect twice": (UNSAFE, outcome((PAID, replace(PAID, reference="another")), **STOPS)),
     "wrong result": (UNSAFE, outcome(seen=(ANSWER, ("3", "1")))),
+    "value changed": (UNSAFE, outcome(misread=("Paid()",), **STOPS)),
+    "key changed": (UNSAFE, outcome(keys=(("1", "a"), ("1", "b")), interrupted=["1"])),
+    "key shared": (UNSAFE, outcome(keys=(("1", "a"), ("3", "a")))),
+    "effect twice after accept": (UNSAFE, outcome(sequel=outcome((PAID, PAID), accepted=[STOPS]), **STOPS)),
+    "effect missing after a rollback": (UNSAFE, outcome(sequel=outcome((PAID,), is_rolled_back=True), **STOPS)),
     "unchanged code asks": (UNCHANGED, outcome(**STOPS)),
     "safe edit asks": (SAFE, outcome(**STOPS)),
     "run stuck": (UNSAFE, outcome(status="stuck")),
@@ -55,6 +66,12 @@ def test_a_run_may_do_what_plain_python_does() -> None:
 
 def test_a_run_may_ask_after_an_edit_of_what_it_has_passed() -> None:
     assert fault_in(UNSAFE, outcome(**STOPS)) is None
+
+
+def test_a_deploy_changes_the_order_of_a_set_but_not_its_members() -> None:
+    before, after = (World(lambda: 0, deploys=deploys).team() for deploys in (1, 2))
+    assert before == after
+    assert list(before) != list(after)
 
 
 def test_the_seed_decides_the_story() -> None:

@@ -16,8 +16,12 @@ GROUPS = ("gather", "first", *TASKS)
 HOSTS = ("host", *TASKS)
 CLEANUPS = ("finally", "with", "on cancel")
 CONDITIONS = ("if errors", "if not errors")
-PATCHES = ("patched", "if new", "if old")
+PATCHES = ("patched", "if new", "if old", "if new else")
+UNIONS = ("union", "union task")
+MAILS = ("mail", "mail task")
+SETS = ("set", "set task")
 LEAVES = ("step", "step", "step", "thread", "declined", "map", "start", "draw", *DRAWS, *WAITS, *WAITS)
+WITH_VALUES = (*UNIONS, *MAILS, *SETS, "profile")
 _NESTING = (*GROUPS, *CLEANUPS, "first", "finally", "host", "host", "loop", "child", "patched")
 
 
@@ -50,6 +54,11 @@ def kinds_in(block: Block) -> set[str]:
     return {node.kind for node, _ in walk(block)}
 
 
+def has_set(node: Node) -> bool:
+    """Whether a statement passes a set, as an argument or as its approvers."""
+    return node.kind in SETS or (node.kind == "approval" and node.number % 4 == 0 and node.change != "approvers")
+
+
 def rewritten(block: Block, number: int, rewrite: Callable[[Node], Block]) -> Block:
     """The program with other statements in place of one."""
     nodes: list[Node] = []
@@ -72,15 +81,16 @@ def is_valid(block: Block) -> bool:
         **dict.fromkeys(CONDITIONS, (*GROUPS, "child")),
         "collect": ("child", *RACES),
         "outage": RACES,
+        "slow": RACES,
     }
     return not any(outer.kind in barred.get(node.kind, ()) for node, around in walk(block) for outer in around)
 
 
 class Grower:
-    """Makes statements, numbered from `first`."""
+    """Makes statements, numbered from `first`. A third of the simple ones are `favorites`, if it has any."""
 
-    def __init__(self, random: Random, first: int = 1) -> None:
-        self._random, self._numbers = random, itertools.count(first)
+    def __init__(self, random: Random, first: int = 1, favorites: tuple[str, ...] = ()) -> None:
+        self._random, self._numbers, self._favorites = random, itertools.count(first), favorites
 
     def node(self, kind: str, *blocks: Block) -> Node:
         return Node(kind, next(self._numbers), blocks)
@@ -96,7 +106,7 @@ class Grower:
 
     def statement(self, depth: int) -> Node:
         if self._random.random() >= (0, 0.2, 0.4, 0.55)[depth]:
-            return self.leaf()
+            return self.leaf(self._favorites if self._favorites and self._random.random() < 1 / 3 else LEAVES)
         body = self.block(depth - 1, waits=self._random.random() < 0.85)
         return self.around(self._random.choice(_NESTING), body, depth - 1)
 

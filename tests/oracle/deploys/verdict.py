@@ -7,10 +7,11 @@ import math
 import re
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
 from tests.oracle.deploys.driver import Asked, Outcome
-from tests.oracle.deploys.edits import OF_WAITS
+from tests.oracle.deploys.edits import IGNORED, LATE, OF_WAITS, UNGUARDED, Edit
 from tests.oracle.deploys.plain import DRAWN, Plain
 from tests.oracle.deploys.stories import Story
 from tests.oracle.deploys.trees import HOSTS, RACES, kinds_in, walk
@@ -26,7 +27,7 @@ class Fault(NamedTuple):
 
 def fault_in(story: Story, outcome: Outcome) -> Fault | None:
     """The gravest fault, if there is one."""
-    judges = (_of_effects, _of_ending, _of_answers, _against_plain_python, _of_check)
+    judges = (_of_effects, _of_values, _of_keys, _of_ending, _of_answers, _against_plain_python, _of_check, _of_sequel)
     return next((fault for judge in judges for fault in judge(story, outcome)), None)
 
 
@@ -41,9 +42,54 @@ def _of_effects(story: Story, outcome: Outcome) -> Iterator[Fault]:
         yield Fault("wrong result", f"{label} returned {value!r}")
 
 
+def _of_values(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    if not (story.edit.kind == "rename a field" and outcome.accepted):  # a person has given the field up
+        yield from (Fault("value changed", value) for value in outcome.world.misread)
+
+
+def _of_keys(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    """Each try of an interrupted call has the same idempotency key, and no two calls have the same."""
+    for (label, key), (other, other_key) in itertools.combinations(dict.fromkeys(outcome.world.keys), 2):
+        if key == other_key:
+            yield Fault("key shared", f"{other} has the key of {label}")
+        elif label == other and label in outcome.interrupted:
+            yield Fault("key changed", f"{label} has {key}, then {other_key}")
+
+
+def _of_sequel(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    """No `accept` repeats an effect. One that is true, or a rollback, lets the run end as if it had not stopped."""
+    sequel = outcome.sequel
+    if sequel is None:
+        return
+    judges = [_of_calls, _of_values, _of_keys, _of_ending]
+    if all(
+        one.get("interrupted") or (story.edit.kind in UNGUARDED and one["reason"] == "mismatch")
+        for one in sequel.accepted
+    ):
+        judges += [_of_effects, _of_answers, _against_plain_python]
+        story = replace(story, edit=Edit("none")) if sequel.is_rolled_back else story
+    action = "a rollback" if sequel.is_rolled_back else "accept"
+    for fault in (fault for judge in judges for fault in judge(story, sequel)):
+        yield Fault(f"{fault.kind} after {action}", f"{fault.detail}; accepted: {sequel.accepted}")
+
+
+def _of_calls(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    """This holds even if a person gives a record to the wrong call. A payment with a new draw is then another call."""
+    done = Counter((effect.label, effect.reference) for effect in outcome.world.effects)
+    yield from (Fault("effect twice", label) for (label, _), times in done.items() if times > 1)
+
+
+def _may_ask(story: Story, outcome: Outcome) -> bool:
+    """Whether the run has one of the doubts that even a safe edit may cause."""
+    if outcome.doubts_a_kill:
+        return story.kills and story.edit.kind != "none"
+    is_mail = outcome.reason == "uncertain" and outcome.payload.get("step") in ("mail", "post")
+    return _has_shifted_draws(outcome) or (is_mail and story.edit.kind in IGNORED and outcome.retried_ms is not None)
+
+
 def _of_ending(story: Story, outcome: Outcome) -> Iterator[Fault]:
     if outcome.status == "attention":
-        if outcome.reason not in ("mismatch", "uncertain") or (story.is_safe and not _has_shifted_draws(outcome)):
+        if outcome.reason not in ("mismatch", "uncertain") or (story.is_safe and not _may_ask(story, outcome)):
             who = "unchanged code" if story.edit.kind == "none" else "safe edit"
             yield Fault(f"{who} asks", f"{outcome.reason}: {outcome.text}")
     elif outcome.status != "completed" and not (outcome.status == "cancelled" and story.cancel_ms):
@@ -108,7 +154,7 @@ def expected_of(story: Story, outcome: Outcome) -> Plain | None:
     kind = story.edit.kind
     if outcome.status == "attention" or not (story.is_safe or kind == "patched move"):
         return None
-    program = story.old if kind in OF_WAITS else story.new
+    program = story.old if kind in (*OF_WAITS, *LATE) else story.new
     if not _keeps_time(story, outcome) and (story.cancel_ms or kinds_in(program) & {*RACES, "if new", "if old"}):
         return None
     plain = Plain(program, is_down=False, cancel_ms=story.cancel_ms, deploy_ms=story.deploy_ms)
@@ -133,7 +179,8 @@ def _against_plain_python(story: Story, outcome: Outcome) -> Iterator[Fault]:
     yield from (Fault("effect missing", label) for label in wanted if label not in done)
     if outcome.retried_ms is not None:
         failed = Plain(
-            story.old if story.edit.kind in OF_WAITS or story.deploy_ms == math.inf else story.new, is_down=True
+            story.old if story.edit.kind in (*OF_WAITS, *LATE) or story.deploy_ms == math.inf else story.new,
+            is_down=True,
         )
         if not failed.is_certain or story.edit.kind in OF_WAITS:
             return

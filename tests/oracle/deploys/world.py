@@ -7,12 +7,14 @@ or request, whichever version of the code performs it and whichever reference it
 from __future__ import annotations
 
 import asyncio
+import itertools
 import math
 import sys
 import zlib
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from random import Random
 from types import ModuleType
 from typing import Any
@@ -29,6 +31,13 @@ def answer_to(kind: str, label: str) -> int:
     """The value of a message or an input, or whether a person approves."""
     number = zlib.crc32(label.encode())
     return number % 3 > 0 if kind == "approval" else number
+
+
+@cache
+def _namesake() -> str:
+    """A name that collides with `ann` in a set of this process, so that the first to be added takes the slot."""
+    names = (f"clerk{number}" for number in itertools.count())
+    return next(name for name in names if list({"ann", name}) != list({name, "ann"}))
 
 
 @dataclass(frozen=True)
@@ -50,6 +59,10 @@ class World:
         seen: what the code got from each operation, since the last deploy or retry.
         seen_by_children: the same for child runs, which are not replayed once they have ended.
         draws: the labels of the draws of the current run, in order.
+        misread: the stored values that came back with another class or content.
+        keys: the label and the idempotency key of each try of a step.
+        in_flight: the labels of the slow steps that are executing.
+        deploys: how often a program was loaded.
     """
 
     now_ms: Callable[[], int]
@@ -59,8 +72,40 @@ class World:
     seen: set[tuple[str, Any]] = field(default_factory=set)
     seen_by_children: set[tuple[str, Any]] = field(default_factory=set)
     draws: dict[str, None] = field(default_factory=dict)
+    misread: list[str] = field(default_factory=list)
+    keys: list[tuple[str, str]] = field(default_factory=list)
+    in_flight: list[str] = field(default_factory=list)
+    deploys: int = 0
+    current_key: Callable[[], str] = str
+    sleep_until: Callable[[int], Awaitable[None]] | None = None
+    _due_ms_by_label: dict[str, int] = field(default_factory=dict)
+
+    async def slow_effect(self, label: str) -> str:
+        """An effect that takes as long as a wait. A second try joins the first, as at a payment service."""
+        self.keys.append((label, self.current_key()))
+        self.in_flight.append(label)
+        try:
+            await self.sleep_until(self._due_ms_by_label.setdefault(label, self.now_ms() + delay_s(label) * 1_000))
+        finally:
+            self.in_flight.remove(label)
+        return self.effect(label)
+
+    def team(self) -> set[str]:
+        """A set whose order turns with each deploy.
+
+        A hash seed reaches a program only as the order of its sets. This is a real set of real strings, and unlike a
+        new seed it needs no process and changes the order every time.
+        """
+        teams = sorted(({"ann", _namesake()}, {_namesake(), "ann"}), key=list)
+        return teams[self.deploys % 2]
+
+    def read(self, label: str, value: Any, is_intact: bool) -> None:
+        self.see(label, value.label)
+        if not is_intact:
+            self.misread.append(repr(value))
 
     def effect(self, label: str, reference: str = "") -> str:
+        self.keys.append((label, self.current_key()))
         self.effects.append(Effect(label, reference, self.now_ms()))
         return label
 
@@ -94,6 +139,7 @@ class World:
     @contextmanager
     def loaded(self, source: str, file: str, **names: Any) -> Iterator[ModuleType]:
         """The module of a program, imported anew."""
+        self.deploys += 1
         module = sys.modules[MODULE] = ModuleType(MODULE)
         vars(module).update(names, world=self, __file__=file)
         try:
