@@ -19,7 +19,9 @@ from unittest import mock
 
 from osprotocol import Cancel, Execution, current_step, step, task, workflow
 from osprotocol._foundation.ids import Ids
+from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.hosting import hosted as hosting
+from osprotocol._runtime.rehearsal import Rehearsal
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
 from osprotocol.workflow import known_workflows
 from tests.crash.clock import START_US, ManualClock
@@ -147,6 +149,11 @@ class _Worker(Process):
         await super().close()
 
 
+def _is_guessing() -> bool:
+    attempt = executing_attempt.get()
+    return isinstance(attempt, Rehearsal) and bool(attempt.differences or attempt.assumed)
+
+
 async def _sleep_until(clock: ManualClock, at_ms: int) -> None:
     is_due = asyncio.Event()
     clock.call_at(START_US + at_ms * 1_000, is_due.set)
@@ -160,6 +167,7 @@ class _Play:
         self._world = World(
             lambda: (clock.now() - START_US) // 1_000,
             current_key=lambda: current_step().idempotency_key,
+            is_guessing=_is_guessing,
             sleep_until=lambda at_ms: _sleep_until(clock, at_ms),
         )
         self._deploy_ms, self._cancel_ms = story.deploy_ms, story.cancel_ms or math.inf

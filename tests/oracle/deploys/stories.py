@@ -69,6 +69,8 @@ class Story:
         """Whether both programs are valid, and the edit changes the code under a waiting or failed run."""
         if self.new is None or not (is_valid(self.old) and is_valid(self.new)):
             return False
+        if self.edit.kind == "change an argument" and "outage" in kinds_in(self.old):
+            return False  # past the failure, a retry rightly takes other arguments for another call
         has_run = self.deploy_ms < math.inf or self.undisturbed.status == "failed"
         return has_run and (self.edit.kind == "none" or len(set(self.sources)) == 2)
 
@@ -120,6 +122,7 @@ def story_of(seed: int) -> Story:
     random = Random(seed)
     kind = random.choice(_EDITS) if seed % 6 else "none"
     fate = random.choice(("waits", "waits", "waits", "fails", "fails", "is cancelled"))
+    fate = "waits" if (kind, fate) == ("change an argument", "fails") else fate
     interrupts = random.random() < 0.25
     kills = random.random() < (0.5 if interrupts else 0.1)
     favorites = AFFECTED.get(kind) or random.choice(((), WITH_VALUES))

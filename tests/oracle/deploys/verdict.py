@@ -49,8 +49,11 @@ def _of_values(story: Story, outcome: Outcome) -> Iterator[Fault]:
 
 def _of_keys(story: Story, outcome: Outcome) -> Iterator[Fault]:
     """Each try of an interrupted call has the same idempotency key, and no two calls have the same."""
+    tries = Counter(label for label, _ in outcome.world.keys)
+    is_accepted = any(not one.get("interrupted") for one in outcome.accepted)
+    replaced = {label for label in outcome.interrupted if is_accepted and tries[label] == 1}  # by a person's word
     for (label, key), (other, other_key) in itertools.combinations(dict.fromkeys(outcome.world.keys), 2):
-        if key == other_key:
+        if key == other_key and label not in replaced:
             yield Fault("key shared", f"{other} has the key of {label}")
         elif label == other and label in outcome.interrupted:
             yield Fault("key changed", f"{label} has {key}, then {other_key}")

@@ -63,6 +63,7 @@ class World:
         keys: the label and the idempotency key of each try of a step.
         in_flight: the labels of the slow steps that are executing.
         deploys: how often a program was loaded.
+        is_guessing: the calling code is a rehearsal of what an `accept` or a patch would do. What it sees is no fact.
     """
 
     now_ms: Callable[[], int]
@@ -77,6 +78,7 @@ class World:
     in_flight: list[str] = field(default_factory=list)
     deploys: int = 0
     current_key: Callable[[], str] = str
+    is_guessing: Callable[[], bool] = bool
     sleep_until: Callable[[int], Awaitable[None]] | None = None
     _due_ms_by_label: dict[str, int] = field(default_factory=dict)
 
@@ -101,7 +103,7 @@ class World:
 
     def read(self, label: str, value: Any, is_intact: bool) -> None:
         self.see(label, value.label)
-        if not is_intact:
+        if not is_intact and not self.is_guessing():
             self.misread.append(repr(value))
 
     def effect(self, label: str, reference: str = "") -> str:
@@ -115,10 +117,12 @@ class World:
             raise ConnectionError("outage")
 
     def see(self, label: str, value: Any) -> None:
-        (self.seen_by_children if ":" in label else self.seen).add((label, value))
+        if not self.is_guessing():
+            (self.seen_by_children if ":" in label else self.seen).add((label, value))
 
     def drawn(self, label: str, value: Any) -> str:
-        self.draws[label] = None
+        if not self.is_guessing():
+            self.draws[label] = None
         return str(value)
 
     async def tasks(self, *branches: Coroutine[Any, Any, None], race: bool) -> None:
