@@ -8,14 +8,14 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from tests.oracle.deploys.driver import Asked, Outcome
 from tests.oracle.deploys.edits import IGNORED, LATE, OF_WAITS, UNGUARDED, Edit
 from tests.oracle.deploys.plain import DRAWN, Plain
 from tests.oracle.deploys.stories import Story
 from tests.oracle.deploys.trees import HOSTS, RACES, kinds_in, walk
-from tests.oracle.deploys.world import answer_to
+from tests.oracle.deploys.world import answer_to, delay_s
 
 
 class Fault(NamedTuple):
@@ -43,8 +43,12 @@ def _of_effects(story: Story, outcome: Outcome) -> Iterator[Fault]:
 
 
 def _of_values(story: Story, outcome: Outcome) -> Iterator[Fault]:
-    if not (story.edit.kind == "rename a field" and outcome.accepted):  # a person has given the field up
+    if not any(map(_is_about_a_rename, outcome.accepted)):  # then a person has given the field up
         yield from (Fault("value changed", value) for value in outcome.world.misread)
+
+
+def _is_about_a_rename(payload: dict[str, Any]) -> bool:
+    return "opted_out" in payload.get("recorded", "")
 
 
 def _of_keys(story: Story, outcome: Outcome) -> Iterator[Fault]:
@@ -86,6 +90,9 @@ def _may_ask(story: Story, outcome: Outcome) -> bool:
     """Whether the run has one of the doubts that even a safe edit may cause."""
     if outcome.doubts_a_kill:
         return story.kills and story.edit.kind != "none"
+    if outcome.payload.get("key") == "input":  # a run that is killed in its first step counts as not started
+        is_in_first_step = any(delay_s(label) * 1_000 > story.deploy_ms for label in outcome.interrupted)
+        return story.kills and story.edit.kind == "remove a parameter" and is_in_first_step
     is_mail = outcome.reason == "uncertain" and outcome.payload.get("step") in ("mail", "post")
     return _has_shifted_draws(outcome) or (is_mail and story.edit.kind in IGNORED and outcome.retried_ms is not None)
 
@@ -215,7 +222,12 @@ def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
     is_rejected_since = any(result.replaces_request for result in outcome.checked) and any(
         _is_rejected(one) and one.id in outcome.open_at_deploy for one in outcome.answered[outcome.answers_checked :]
     )
+    # Nor can it look past the step that a retry executes again, at the values that the retry reuses there.
+    is_past_failure = outcome.retried_ms is not None and any(
+        one.at_ms >= outcome.retried_ms and one.label not in outcome.seen_before_retry for one in outcome.world.effects
+    )
+    is_unforeseeable = is_rejected_since or (is_past_failure and _is_about_a_rename(outcome.payload))
     if problems and not stops and not outcome.is_check_outdated:
         yield Fault("check stops, worker continues", problems[0])
-    elif stops and outcome.reason == "mismatch" and not problems and not is_rejected_since:
+    elif stops and outcome.reason == "mismatch" and not problems and not is_unforeseeable:
         yield Fault("check continues, worker stops", outcome.text)
