@@ -109,8 +109,10 @@ class Ledger(Watcher):
                 asked = follow(run, event, data, self.world.now_us)
                 if event.type == "run.claimed":
                     self.note(run.id, *self.definitions[run.workflow][1])
-                    run.worker = node.number
+                    run.worker, run.code = node.number, data.get("code")
                     self.meetings.share("worker", node.number, run)
+                elif event.type == "run.recovered" or (event.type == "run.parked" and data.get("lost")):
+                    run.lost_codes.add(run.code)
                 elif event.type == "step.started":
                     self.on_intent(node)
                 elif event.type in ("run.cancelling", "run.cancelled"):

@@ -92,6 +92,7 @@ _STEP: _Options = {
     "raises": ((ConnectionError,),),
     "at_most_once": (True,),
     "codec": (_Text(),),
+    "ignore_changes": (("work",), ("removed",)),
     "title": ("about {work}",),
 }
 _RUN: _Options = {

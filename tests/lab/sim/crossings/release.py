@@ -75,7 +75,7 @@ class Code:
                     found[name] = task(name=name, **given)(self._function(options, [], is_async=name == TASKS[0]))
                 else:
                     found[name] = workflow(name=name, **given)(self._body(number))
-                found[name].code = str(number + 1)  # stands for the digest of an edited source file
+                found[name].code = found[name]._edition = str(number + 1)  # as the digest of an edited source file
         return self._releases[number]
 
     def _body(self, number: int) -> Any:

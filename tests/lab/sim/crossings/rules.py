@@ -36,6 +36,9 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             ledger.world.mark("two retries wanted one child run")
         case "run.failed" if data["type"] not in _EXPECTED_ERRORS:
             return f"{run} failed with {data['type']}, which its code does not raise: {data['message']}"
+        case "run.mismatched" if data["recorded"] == "a step that may have begun":
+            if run.workflow in TASKS or run.lost_codes <= {run.code}:
+                return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
         case "run.mismatched" if data["key"] != "1":  # releases differ only in their first step
             return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
         case "step.failed" | "step.retrying":

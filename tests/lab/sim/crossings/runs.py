@@ -41,6 +41,7 @@ class Run:
         begun: how often the effect with a label began in it; `positions` are those of their steps.
         inputs: the arguments of each chapter.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
+        code: that of its last claim; `lost_codes` are those of the claims that ended without a clean release.
     """
 
     id: str
@@ -60,6 +61,8 @@ class Run:
     cancelled_by: str | None = None
     has_left: bool = False
     retries_until_us: int = 0
+    code: str | None = None
+    lost_codes: set[str | None] = field(default_factory=set)
     seen: dict[str, int] = field(default_factory=dict)
     done: dict[str, str] = field(default_factory=dict)
     begun: Counter[str] = field(default_factory=Counter)
