@@ -71,6 +71,8 @@ class Story:
             return False
         if self.edit.kind == "change an argument" and "outage" in kinds_in(self.old):
             return False  # past the failure, a retry rightly takes other arguments for another call
+        if self.edit.kind in LATE and self.kills and self._is_running_at(self.edit.target):
+            return False  # a documented limit: no record shows which way the run went, so the patch is false
         has_run = self.deploy_ms < math.inf or self.undisturbed.status == "failed"
         return has_run and (self.edit.kind == "none" or len(set(self.sources)) == 2)
 
@@ -96,6 +98,13 @@ class Story:
     def has_begun(self, number: int) -> bool:
         """Whether the run has reached a statement before the deploy."""
         return any(began < self.deploy_ms for began, _ in self.undisturbed.spans[number])
+
+    def _is_running_at(self, number: int) -> bool:
+        """Whether the deploy may interrupt a step that began together with a statement."""
+        spans = self.undisturbed.spans
+        slow = [span for node, _ in walk(self.old) if node.kind == "slow" for span in spans[node.number]]
+        running = {began for began, ended in slow if began < self.deploy_ms < ended or not self.undisturbed.is_certain}
+        return any(began in running for began, _ in spans[number])
 
     def smaller(self) -> Iterator[Story]:
         """Stories that lack one thing of this one."""

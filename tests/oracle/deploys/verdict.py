@@ -217,6 +217,7 @@ def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
     if outcome.checked is None:
         return
     problems = [result.problem for result in outcome.checked if result.problem]
+    problems += ["It stops if its worker is dead" for result in outcome.checked if result.stops_if_killed]
     stops = outcome.status == "attention" and outcome.stopped_run in {result.run_id for result in outcome.checked}
     # The check cannot know that a person will reject the open approval, which an input then no longer replaces.
     is_rejected_since = any(result.replaces_request for result in outcome.checked) and any(
