@@ -13,8 +13,8 @@ COLLECTED = Node("collect", 20, ((Node("outage", 21), STEP),))
 HOLDERS = tuple((Node("with", number, ((Node("sleep", number + 1),),)),) for number in (30, 40))
 IN_A_RACE = 9
 """A seed with which the edit `wrap` chooses `ctx.first`."""
-A_STEP = 2
-"""A seed with which the edit `insert` chooses a plain step."""
+A_STEP, A_MESSAGE = 2, 0
+"""Seeds with which an edit inserts these."""
 STORIES = {
     "an open wait is wrapped in a race": Story((MESSAGE,), Edit("wrap", 3, seed=IN_A_RACE)),
     "a child is wrapped in a race": Story((Node("child", 20, ((STEP, SLEEP),)),), Edit("wrap", 20, seed=IN_A_RACE)),
@@ -30,6 +30,15 @@ STORIES = {
     "a union gets a member": Story((Node("union", 1), SLEEP), Edit("add a member")),
     "a field is renamed": Story((Node("profile", 1), SLEEP), Edit("rename a field")),
     "a set changes its order": Story((Node("set task", 1), SLEEP), Edit("none")),
+    "a retry moves a task whose union has changed": Story((COLLECTED, Node("union task", 5)), Edit("reorder a union")),
+    "a message is accepted for another wait": Story((MESSAGE, SLEEP), Edit("insert", 3, seed=A_MESSAGE), deploy=1),
+    "a hosted step was killed": Story((Node("host", 20, ((SLOW,),)),), Edit("add a parameter"), kills=True),
+    "an old patch follows a killed step": Story(
+        (SLOW, Node("patched", 20, ((),)), STEP), Edit("delete", 4), kills=True
+    ),
+    "a retry meets a late patch": Story(
+        (COLLECTED, Node("step", 5)), Edit("late patch of a replacement", 5, seed=A_STEP)
+    ),
 }
 
 

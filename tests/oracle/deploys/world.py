@@ -117,6 +117,7 @@ class World:
             raise ConnectionError("outage")
 
     def see(self, label: str, value: Any) -> None:
+        value = repr(value) if isinstance(value, dict) else value  # the result of another step, after an `accept`
         if not self.is_guessing():
             (self.seen_by_children if ":" in label else self.seen).add((label, value))
 
