@@ -19,7 +19,6 @@ from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol.workflow import Workflow
@@ -91,8 +90,8 @@ class ReplayCheck(Attempt):
         """Return no versions: a check is about this code alone."""
         return set()
 
-    def may_replace(self, recorded: Recorded) -> bool:
-        return True
+    def may_have_late_patch(self) -> bool:
+        return False
 
     def stop_for_mismatch(self, difference: Difference) -> None:
         self.differences.append(difference)
@@ -142,7 +141,7 @@ class Rehearsal(ReplayCheck):
         """Whether the run would stop, and how many records the code does not claim as they are."""
         replay = self.replay
         left = len(replay.order) - replay.cursor + len(replay.unclaimed) + len(self.matcher.replaced)
-        return bool(self.differences), left + len(self.differences)
+        return bool(self.differences), left + len(self.differences) + self.matcher.loose
 
 
 async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> Rehearsal:
@@ -150,7 +149,7 @@ async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, 
     best = last = await Rehearsal(worker, workflow, state, events).finish_with(frozenset())
     tried: set[frozenset[str]] = set()
     untried: dict[frozenset[str], tuple[tuple[bool, int], int]] = {}
-    while (best.differences or best.matcher.replaced) and len(tried) < _PASSES:
+    while (best.differences or best.matcher.replaced or best.matcher.loose) and len(tried) < _PASSES:
         for assumed in (last.assumed | {name} for name in reversed(last.replay.declined)):
             if assumed not in tried:
                 untried.setdefault(assumed, (last.distance, len(assumed)))

@@ -98,6 +98,6 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
         if state.executing and run.problem is None:
             death = events[-1]._replace(type="run.recovered", position=None, value='{"deaths":1}')
             stops_if_killed = bool((await rehearse(worker, workflow, state, [*events, death])).differences)
-    asks_anew = any(not run.replay.recorded[position].is_interrupted for position in run.matcher.replaced)
+    asks_anew = any(run.replay.recorded[position].kind == "request" for position in run.matcher.replaced)
     edits = tuple({one.edit or one.remedy: one for one in run.differences}.values())
     return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits, stops_if_killed)

@@ -47,7 +47,8 @@ class App:
             raise ValueError(name)
         if name in self.hangs:
             self.hangs.remove(name)
-            self.is_hanging.set()
+            if not self.hangs:
+                self.is_hanging.set()
             await asyncio.Event().wait()
 
     def load(self, body, steps="", options=""):

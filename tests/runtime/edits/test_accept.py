@@ -103,3 +103,12 @@ async def test_a_message_is_not_offered_to_a_wait_that_was_put_before_its_own(ap
     await app.deploy("await ctx.wait_for_message('ready')" + WAIT * 2)
     await app.wake()
     assert "accept" not in app.request.payload
+
+
+async def test_the_call_whose_record_was_given_away_is_known_by_keyword_too(app):
+    await edit(
+        app, "await ctx.step(charge, 9)" + WAIT, f"await ctx.step(charge, 1){WAIT}\nawait ctx.step(charge, cents=9)"
+    )
+    await app.answer("accept")
+    await app.answer("accept")
+    assert (app.is_done, app.done) == (True, ["charge"])

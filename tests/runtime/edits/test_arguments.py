@@ -164,3 +164,21 @@ async def test_after_the_failure_a_person_decides(app, how, answer, count):
 def test_ignore_changes_takes_only_the_names_of_parameters(names):
     with pytest.raises(InvalidOptionError, match="whole parameters"):
         step(ignore_changes=names)
+
+
+async def test_a_failed_call_keeps_its_key_if_an_ignored_argument_has_changed(app):
+    await retry(app, *IGNORED["changed"], "{}" + WAIT, IGNORE, fails="send")
+    await app.wake()
+    assert (app.is_done, len(app.keys["send"])) == (True, 1)
+
+
+async def test_after_the_failure_an_old_record_without_proof_asks(app, without_names):
+    await retry(app, *IGNORED["removed"], AFTER_FAILURE, IGNORE)
+    assert app.request.payload["reason"] == "uncertain"
+
+
+@pytest.mark.parametrize("parameters", ["to", "to, seconds=60"])
+async def test_a_retry_asks_before_a_task_is_repeated_for_its_defaults(app, parameters):
+    await retry(app, ("to, seconds=5", "1"), (parameters, "1"), AFTER_FAILURE, how="task")
+    await app.answer("accept")
+    assert (app.is_done, app.done.count("send")) == (True, 1)

@@ -82,10 +82,9 @@ async def test_a_second_equal_call_does_not_get_the_key_that_has_moved(app, kill
 
 
 @BOTH
-@pytest.mark.parametrize("code", ["await ctx.step(charge, 6)", "await ctx.step(bill)"])
-async def test_a_changed_call_gets_the_key_once_it_is_accepted(app, kill, code):
+async def test_a_renamed_step_gets_the_key_once_it_is_accepted(app, kill):
     await interrupt(app, CHARGE)
-    await app.deploy(f"{code}\n{WAIT}", "async def bill():\n    await effect('charge')", kill=kill)
+    await app.deploy(f"await ctx.step(bill)\n{WAIT}", "async def bill():\n    await effect('charge')", kill=kill)
     await app.answer("accept")
     await app.wake()
     assert has_kept_its_key(app)
@@ -166,3 +165,41 @@ async def test_the_check_says_what_a_kill_would_stop(app, code, stops):
     await interrupt(app, CHARGE)
     app.load(code)
     assert [(one.problem, one.stops_if_killed) for one in await app.check()] == [(None, stops)]
+
+
+LAMBDA = "await ctx.step(lambda: effect('charge'))"
+
+
+@pytest.mark.parametrize(
+    ("old", "inserted"), [(CHARGE, "await ctx.step(charge, 1)"), (LAMBDA, LAMBDA.replace("charge", "screen"))]
+)
+async def test_an_inserted_call_with_the_same_name_is_not_offered_the_key(app, old, inserted):
+    await interrupt(app, old)
+    await app.deploy(f"{inserted}\n{old}")
+    assert ("accept" in app.request.payload, app.done) == (False, ["charge"])
+
+
+@pytest.mark.parametrize("new", ["ctx.step(charge), ctx.step(screen))", f"ctx.step(screen))\n{CHARGE}"])
+async def test_rearranged_parallel_steps_stop_the_run(app, new):
+    await app.deploy("await ctx.gather(ctx.step(screen), ctx.step(charge))")
+    app.hangs |= {"screen", "charge"}
+    await app.start()
+    await app.deploy(f"await ctx.gather({new}")
+    assert (app.request.payload["reason"], len(app.done)) == ("mismatch", 2)
+
+
+async def test_the_key_follows_the_call_back_in_a_rollback(app):
+    await interrupt(app, CHARGE)
+    app.hangs.add("screen")
+    await app.deploy(INSERTED)
+    await app.deploy(CHARGE)
+    assert has_kept_its_key(app)
+
+
+async def test_a_retry_asks_before_it_executes_the_step_with_other_arguments(app):
+    await interrupt(app, CHARGE)
+    await app.runs[0].cancel()
+    await app.deploy("await ctx.step(charge, 6)")
+    await app.retry()
+    await app.answer("retry")
+    assert app.is_done

@@ -24,6 +24,8 @@ async def results(app, *codes):
         "if not (new := {}):\n    await ctx.step(screen)",
         "await ctx.step(charge, 6 if (new := {}) else 5)",
         "if new := {}:\n    ctx.uuid()",
+        "await ctx.step(charge.with_options(ignore_changes=('cents',)), new := {})",
+        "await ctx.first(ctx.sleep(9 + (new := {})), ctx.wait_for_message('go'))\nreturn new",
         "for _ in range(9):\n    if new := {}:\n        ctx.now()\n    await ctx.step(charge)",
         "if new := {0}:\n    await ctx.step(screen)\nawait ctx.step(charge)\nif not {0}:\n    await ctx.step(screen)",
         "await ctx.first(ctx.wait_for_approval(str(new := {})), ctx.wait_for_message('go'))\nreturn new",
@@ -58,3 +60,16 @@ async def test_a_patch_that_fits_only_in_part_is_not_recorded(app):
 async def test_an_open_request_behind_an_old_patch_can_still_be_reworded(app):
     ask = "await ctx.first(ctx.wait_for_approval({!r}), ctx.wait_for_message('go'))\nreturn 1"
     assert await results(app, ask.format("a"), f"if ctx.patched('p'):\n    ctx.now()\n{ask.format('b')}") == [1]
+
+
+@pytest.mark.parametrize("was_new", [False, True])
+@pytest.mark.parametrize("options", ["", "retry=1"])
+async def test_a_retry_goes_the_way_that_the_failed_attempt_went(app, was_new, options):
+    code = "try:\n    await ctx.step(charge)\nfinally:\n    await ctx.step(mail, 1, str({}))"
+    app.fails.add("charge")
+    await app.deploy(code.format(was_new), options=options)
+    await app.start()
+    await app.deploy(code.format("ctx.patched('late')"))
+    await (app.clock.advance(600) if options else app.retry())
+    await app.settle()
+    assert (app.is_done, app.done) == (True, ["charge", str(was_new), "charge"])

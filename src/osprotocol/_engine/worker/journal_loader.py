@@ -6,7 +6,7 @@ They are read in pages, and the event loop runs between them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any
 
@@ -21,7 +21,12 @@ _REMOTE_ROWS = 10_000
 """Rows per query where each query is a round trip, which a thread waits for."""
 
 
-async def catch_up(attempt: Attempt, claimed: RunState, on_damaged: Callable[[RunState, str], None]) -> list[Event]:
+async def catch_up(
+    attempt: Attempt,
+    claimed: RunState,
+    on_damaged: Callable[[RunState, str], None],
+    on_loaded: Callable[[Attempt], Awaitable[None]],
+) -> list[Event]:
     """Read the events that an attempt does not know yet. Returns those that still have to be passed to it."""
     is_warm, missed = attempt.scheduler.root is not None, list[Event]()
     try:
@@ -32,6 +37,8 @@ async def catch_up(attempt: Attempt, claimed: RunState, on_damaged: Callable[[Ru
                 if attempt.claim.is_over:
                     break
                 attempt.journal.load(page)
+            else:
+                await on_loaded(attempt)
     except Exception as error:  # noqa: BLE001 - a damaged record may raise anything
         if isinstance(error, StoreError) and not isinstance(error, CorruptDatabaseError):
             attempt.claim.lose(error)

@@ -1,15 +1,18 @@
-"""Acts on the rehearsal of a run whose code and journal disagree. The worker keeps its claim meanwhile."""
+"""Rehearses a claimed run whose code has changed, and acts on the result. The worker keeps its claim meanwhile."""
 
 from __future__ import annotations
 
 from osprotocol._engine.worker.journal_loader import pages_of
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.calls.describe import uses_patches
+from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.attention import stop_for
 from osprotocol._runtime.rehearsal import rehearse
 from osprotocol._runtime.replay import OLD_CODE, PATCH
 from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode
 from osprotocol.errors import StoreError
 
 
@@ -17,13 +20,13 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
     """Record the patches with which the code fits, and release the run. If there are none, stop it."""
     claim = attempt.claim
     try:
-        events = [one async for page in pages_of(attempt.worker, claim.state, claim.state.chapter) for one in page]
+        events = await _events_of(attempt.worker, claim.state)
         found = await rehearse(attempt.worker, claim.workflow, claim.state, events)
     except StoreError:
         claim.release()
         return
     patches = [patch for patch in found.replay.patches if patch[1] in found.assumed]
-    if difference.may_replace and not patches:
+    if difference.may_replace and not found.assumed:
         patches = [(at, OLD_CODE + name) for name, at in attempt.replay.declined.items()]
     entries = tuple(c.Entry(PATCH, *patch) for patch in patches if patch not in attempt.replay.patches)
 
@@ -35,3 +38,27 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
         attempt.out.transact(record_patches)
     else:
         stop_for(attempt.out, attempt.residence, attempt.replay, found.difference or difference)
+
+
+async def find_earlier_patches(attempt: Attempt) -> None:
+    """Before a retry with other code begins, find the late patches whose new code the failed attempt took.
+
+    Raises:
+        StoreError: a journal cannot be read.
+    """
+    claim, worker = attempt.claim, attempt.worker
+    is_edited = any(one.completed and not attempt.caller.has_written(one) for one in attempt.replay.reusable)
+    if not (is_edited and uses_patches(claim.workflow)):
+        return
+    state: RunState | None = claim.state
+    events = await _events_of(worker, claim.state)
+    if retries := [index for index, one in enumerate(events) if one.type == "run.retrying"]:
+        events = events[: retries[-1]]
+    elif state := await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"])):
+        events = await _events_of(worker, state)
+    if state is not None and not (found := await rehearse(worker, claim.workflow, state, events)).differences:
+        attempt.replay.note_earlier_patches(found.assumed)
+
+
+async def _events_of(worker: Host, run: RunState) -> list[Event]:
+    return [event async for page in pages_of(worker, run, run.chapter) for event in page]

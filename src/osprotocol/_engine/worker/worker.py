@@ -25,6 +25,7 @@ from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.driver import Stall
@@ -164,6 +165,8 @@ class Worker:
         """Create or resume the attempt. `events` are the whole chapter, or start at the claim if that is long."""
         attempt = self.warm.take(state, workflow) if state.key in self.warm.copies else None
         is_read = attempt is None and events[0].number == state.chapter
+        if is_read and (state.attempt > 1 or state.origin is not None):
+            is_read = not uses_patches(workflow)  # see `find_earlier_patches`, which needs the phase of loading
         if attempt is None:
             attempt = self.make_attempt(self, workflow, state, Replay())
         else:
@@ -186,8 +189,10 @@ class Worker:
             self.check_timeout(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
+        from osprotocol._engine.worker.mismatches import find_earlier_patches  # as in `start_code`
+
         is_warm = attempt.scheduler.root is not None
-        missed = await catch_up(attempt, claimed, self.quarantine)
+        missed = await catch_up(attempt, claimed, self.quarantine, find_earlier_patches)
         attempt.scheduler.set_loading(False)
         if not attempt.claim.is_over:
             if not is_warm:

@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterable
 from itertools import chain
 
 from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
-from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
+from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall, mark_in
 from osprotocol._runtime.calls.edits import Edit, edit_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.calls.mismatch import (
@@ -51,6 +51,7 @@ class Matcher:
         replaced: positions at which changed code replaced an operation that had started.
         diverged: the `ctx.host` positions whose code has departed from the attempt whose records it may reuse.
         lent: the records that stand for a changed call, until the code makes the call that they are of.
+        loose: how many calls have kept their records despite an ignored argument or another duration.
         recalled: the positions of the lent records whose own call came later, and found no record of its own.
     """
 
@@ -61,17 +62,18 @@ class Matcher:
         self.diverged: set[str] = set()
         self.lent: dict[Hashable, Recorded] = {}
         self._ever_lent: dict[Hashable, Recorded] = {}
+        self.loose = 0
         self.recalled: tuple[str, ...] = ()
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
         caller, replay = self._caller, self._replay
         recorded = replay.recorded.get(position)
-        if self.lent and (lent := self.lent.get(own := _call_of(call))):
-            if recorded is not None and _call_of(recorded) == own:
+        if self.lent and (own := self._lent_as(call)) is not None:
+            if recorded is not None and recorded.name == call.name and call.differing(recorded) is None:
                 del self.lent[own]
             else:
-                self.recalled += (lent.position,)
+                self.recalled += (self.lent[own].position,)
         if recorded is None:
             if replay.unclaimed or replay.cursor < len(replay.order):
                 self.new_calls[position] = call
@@ -85,18 +87,33 @@ class Matcher:
         if is_named and (parts := call.differing(recorded)) is None:
             if caller.draws is not None:
                 caller.draws.confirm(position, recorded)
+            self.loose += call.kind == "sleep" and call.digest != recorded.digest and not caller.has_written(recorded)
             return recorded
         is_edited = not caller.has_written(recorded)
         if parts is not None and (call.ignores_changes(recorded) or (recorded.is_interrupted and not is_edited)):
+            self.loose += is_edited
             return self.lend(recorded) if is_edited else recorded
         is_accepted = recorded.kind == call.kind and call.is_accepted(recorded)
         if is_accepted and not (position in replay.unused_accepts and is_still_called(recorded, call, caller)):
             return self.lend(recorded)
-        if recorded.is_interrupted:  # its key follows it to another position
-            has_moved = parts is None and recorded.digest and (not is_edited or caller.may_call(recorded, call))
-            return Conflict(recorded, parts, bool(has_moved) and recorded.name != call.name)
+        if recorded.is_interrupted:
+            return Conflict(recorded, parts, bool(recorded.digest) and self._may_displace(recorded, call, is_edited))
         may_replace = recorded.is_tentative and call.may_replace(recorded) and recorded.code != caller.workflow.code
         return Conflict(recorded, parts, may_replace)
+
+    def _may_displace(self, interrupted: Recorded, call: OperationCall, is_edited: bool) -> bool:
+        """Return whether a call may take the position of an interrupted step, whose key then follows its own call."""
+        replay = self._replay
+        if interrupted.name == call.name:
+            return interrupted.code is None  # in a retry, which asks before it executes the call
+        if not is_edited or replay.undone.interrupted(call.name, interrupted.position):
+            return True
+        has_key_elsewhere = any(one.name == call.name and one.is_interrupted for one in replay.unclaimed.values())
+        return not has_key_elsewhere and self._caller.may_call(interrupted, call)
+
+    def _lent_as(self, call: OperationCall) -> Hashable | None:
+        keys = ((call.kind, call.name, whole) for whole in call.spelled_digests()) if self.lent else ()
+        return next(filter(self.lent.__contains__, keys), None)
 
     def lend(self, recorded: Recorded) -> Recorded:
         """Let a record stand for a changed call, and return it."""
@@ -106,7 +123,7 @@ class Matcher:
 
     def take_lent(self, call: OperationCall) -> Match | None:
         """Return the record of this very call if another call has got it, once."""
-        found = self.lent.pop(_call_of(call), None)
+        found = self.lent.pop(self._lent_as(call), None)
         return None if found is None else Match(found, Likeness.CHANGED, "its record was given to another call")
 
     def hosted_edit_of(self, missing: Recorded) -> Edit | None:
@@ -135,9 +152,9 @@ class Matcher:
         moved = _best_match(_equal_records(self._replay.undone, call), call)
         if moved is not None and moved.likeness >= Likeness.ALIKE:
             return moved
-        interrupted = self._replay.undone.interrupted(call.name, call.position)
-        edited = (one for one in interrupted if call.differing(one) is None or call.ignores_changes(one))
-        return here or next((Match(one, Likeness.ALIKE) for one in edited), None)
+        failed = (one for one in self._replay.undone.at(call.position) if one.name == call.name)
+        others = chain(failed, self._replay.undone.interrupted(call.name, call.position))
+        return here or next((Match(one, Likeness.ALIKE) for one in others if call.ignores_changes(one)), None)
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
@@ -161,26 +178,26 @@ class Matcher:
         failure = found.recorded.failure
         return found if failure is None or failure.get("terminal") else None  # a retry tries failed steps again
 
-    def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, str | None]:
-        """Return the idempotency key that a step had before, at whatever position, and the digest for its records.
+    def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, Recorded | None]:
+        """Return the idempotency key that a step had before, anywhere, and the record whose digest it has to keep.
 
         If a different step was called at its position, the two must not share a key.
         """
-        digest = call.digest if recorded is None or recorded.is_interrupted else recorded.digest
-        undone = self.find_undone(call) if self._replay.undone and (not recorded or recorded.is_interrupted) else None
+        kept = None if recorded is None or recorded.is_interrupted else recorded
+        undone = self.find_undone(call) if self._replay.undone and kept is None else None
         if undone and (recorded is None or _key_of(recorded, root) == _key_of(undone.recorded, root)):
             recorded = undone.recorded
             self._replay.undone.remove(recorded)
-            if any(recorded.digest == one.digest for one in call.identify().variants):
-                digest = recorded.digest  # by which a replay sees that this call has taken the key
+            if any(recorded.digest == one.digest for one in call.identify().variants) or call.ignores_changes(recorded):
+                kept = recorded  # by which a replay sees that this call has taken the key
             if self._caller.draws is not None:
                 self._caller.draws.confirm(call.position, recorded)
         if recorded is not None:
-            return _key_of(recorded, root), digest
+            return _key_of(recorded, root), kept
         if call.position not in self._replay.displaced:
-            return None, digest
+            return None, None
         text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
-        return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", digest
+        return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", None
 
     def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
         """Take the reusable record of a call other than that of a step."""
@@ -214,11 +231,15 @@ class Matcher:
         draws, replay = self._caller.draws, self._replay
         if interrupted := replay.undone.interrupted(call.name, position):
             return [Match(interrupted[0], Likeness.CHANGED, "that was interrupted, and had other arguments")]
+        here = [one for one in replay.reusable.at(position) if one.name == call.name and _may_have_effect(one)]
         if call.step is not None and call.step.options.ignore_changes:
-            here = (one for one in replay.reusable.at(position) if (one.kind, one.name) == (call.kind, call.name))
             others = filter(_may_have_effect, chain(here, replay.reusable.with_name(call.kind, call.name)))
-            if found := next(filter(call.ignores_changes, others), None):
-                return [Match(found, Likeness.CHANGED, "an argument in its ignore_changes differs")]
+            unproven = (one for one in here if not mark_in(one) and call.changed(one) is None)
+            if found := next(chain(filter(call.ignores_changes, others), unproven), None):
+                return [Match(found, Likeness.CHANGED, "it may differ only in what its ignore_changes names")]
+        for one in here:
+            if not self._caller.has_written(one) and call.differs_by_defaults(one):
+                return [Match(one, Likeness.CHANGED, "a default has changed, or a parameter was removed")]
         records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
         ends = self._caller.run_id[:_ID_START], self._caller.run_id[-_ID_END:]
         if self._caller.has_read_new_id and any(map(call.mentions, ends)):
@@ -236,18 +257,18 @@ class Matcher:
             InvalidValueError: another call has taken it.
         """
         accepted = self._replay.reusable.take(position, call.kind, call.name, digest)
-        accepted = accepted or self._ever_lent.get(_call_of(call))
+        accepted = accepted or self._ever_lent.get((call.kind, call.name, digest[:WHOLE]))
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
-        return accepted if _call_of(accepted) == _call_of(call) else self.lend(accepted)
+        return accepted if _call_of(accepted)[2] in call.spelled_digests() else self.lend(accepted)
 
 
 def _key_of(recorded: Recorded, root: str) -> str:
     return recorded.key or f"{root}:{recorded.position}"
 
 
-def _call_of(one: OperationCall | Recorded) -> Hashable:
+def _call_of(one: Recorded) -> tuple[str, str | None, str]:
     return one.kind, one.name, (one.digest or "")[:WHOLE]
 
 

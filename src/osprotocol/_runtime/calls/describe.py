@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
-from osprotocol._lifecycle.calls import SUFFIX
 from osprotocol._lifecycle.state import START_STEP, RunState
 from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, excerpt, named, shown, titled, unpacked
 from osprotocol._runtime.calls.by_name import NAMES, changed_names, mark_in, mark_of, spellings
 from osprotocol._runtime.calls.draws import Draws
-from osprotocol._runtime.calls.identity import Identity, had_iterators
-from osprotocol._runtime.calls.references import names_used
+from osprotocol._runtime.calls.identity import Identity, Likeness, had_iterators
+from osprotocol._runtime.calls.references import names_used, uses_patches
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
 from osprotocol._runtime.calls.scope import Scope, cells_of
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
-from osprotocol._runtime.calls.task_inputs import changed_inputs, input_mark, without_spelling
-from osprotocol._runtime.records import MARK, Recorded, describe
+from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_mark, without_spelling
+from osprotocol._runtime.records import MARK, WHOLE, Recorded, describe
 from osprotocol._runtime.replay import Replay
 from osprotocol._values.identity.copies import Copier
 from osprotocol._values.json import decode
@@ -28,9 +27,30 @@ from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import StepDefinition, Workflow, step_definition
 
 __all__ = [
-    "BLURRED", "TOPIC", "Arguments", "Caller", "DescribedStep", "Identity", "OperationCall", "Scope",
-    "arguments_digest", "cells_of", "changed_inputs", "child_digest", "copied", "had_iterators", "has_changed",
-    "input_mark", "mark_in", "old_child_digest", "shown", "titled", "unpacked", "without_spelling",
+    "BLURRED",
+    "TOPIC",
+    "Arguments",
+    "Caller",
+    "DescribedStep",
+    "Identity",
+    "OperationCall",
+    "Scope",
+    "arguments_digest",
+    "cells_of",
+    "changed_inputs",
+    "child_digest",
+    "copied",
+    "differs_by_defaults",
+    "had_iterators",
+    "has_changed",
+    "input_mark",
+    "mark_in",
+    "old_child_digest",
+    "shown",
+    "titled",
+    "unpacked",
+    "uses_patches",
+    "without_spelling",
 ]  # fmt: skip
 
 CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
@@ -82,7 +102,7 @@ class Caller:
             self._names[besides.name] = names_used(self.workflow.function, self.scope, besides.name)
         name = (recorded.name or "").removeprefix(START_STEP)
         if recorded.kind == "request" and recorded.begun is not None:
-            name = decode(recorded.begun.value).get("prompt", "").removesuffix(SUFFIX)
+            name = decode(recorded.begun.value).get("prompt", "")
         return name in self._names[besides.name]
 
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
@@ -143,10 +163,18 @@ class OperationCall:
     def ignores_changes(self, recorded: Recorded) -> bool:
         """Return whether a record differs only in arguments that `ignore_changes` names."""
         step = self.step
-        if step is None or not step.options.ignore_changes or recorded.is_tentative:
+        if step is None or not step.options.ignore_changes or recorded.kind != self.kind:
             return False
         names = self.changed(recorded)
         return bool(names) and all(step.parameters.covers(step.options.ignore_changes, one) for one in names or ())
+
+    def differs_by_defaults(self, recorded: Recorded) -> bool:
+        """Return whether a record differs only in arguments that the caller may never have passed."""
+        return False
+
+    def spelled_digests(self) -> Iterator[str]:
+        """Yield the digest of its arguments, and then those of the other ways to pass them."""
+        yield (self.digest or "")[:WHOLE]
 
     def had_name(self, recorded: Recorded) -> bool:
         """Return whether a record with another name is one of the same step."""
@@ -221,11 +249,10 @@ class DescribedStep(OperationCall):
 
     def respell(self) -> None:
         """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""
-        arguments, parameters, replay = self.arguments, self.definition.parameters, self.caller.replay
+        arguments, replay = self.arguments, self.caller.replay
         for name in dict.fromkeys((self.name, getattr(self.definition.function, "__name__", ""))):
             pools = [one for one in (replay.reusable, replay.undone) if any(one.with_name("step", name))]
-            others = spellings(parameters, parameters.bind(arguments.args, arguments.kwargs))
-            for one in chain((arguments,), others) if pools else ():
+            for one in self._spellings() if pools else ():
                 found = next(chain(*(pool.with_arguments(name, one.digest) for pool in pools)), None)
                 if found is not None and (name == self.name or self.had_name(found)) and self.differing(found) is None:
                     if one is not arguments:
@@ -262,6 +289,8 @@ class DescribedStep(OperationCall):
         if parts is not None:
             return None if self.changed(recorded) == set() else named(self.definition.function, parts)
         caller = self.caller
+        if recorded.completed is None and self._is_other_function(recorded):
+            return {"function": self.name}
         is_inherited = caller.has_read_new_id and recorded.code is None and not caller.replay.has_old_claim
         return {"closure": caller.run_id} if is_inherited and self._holds(caller.run_id) else None
 
@@ -273,6 +302,14 @@ class DescribedStep(OperationCall):
         definition = self.definition
         return changed_names(self.arguments, definition.parameters, recorded, definition.options.ignore_changes)
 
+    def spelled_digests(self) -> Iterator[str]:
+        return (one.digest for one in self._spellings())
+
+    def _spellings(self) -> Iterator[Arguments]:
+        arguments, parameters = self.arguments, self.definition.parameters
+        yield arguments
+        yield from spellings(parameters, parameters.bind(arguments.args, arguments.kwargs))
+
     def had_name(self, recorded: Recorded) -> bool:
         """A function was deployed under a new name before its step was given the old one."""
         is_own = recorded.name == getattr(self.definition.function, "__name__", None)
@@ -280,6 +317,11 @@ class DescribedStep(OperationCall):
 
     def mentions(self, text: str) -> bool:
         return super().mentions(text) or self._holds(text) or text in repr(self.identify().surroundings.attributes)
+
+    def _is_other_function(self, recorded: Recorded) -> bool:
+        """Return whether an edit has put another lambda or object in the place of an interrupted step."""
+        is_edited = recorded.is_interrupted and recorded.digest and not self.caller.has_written(recorded)
+        return bool(is_edited) and self.identify().likeness(recorded, in_place=False) is Likeness.OTHER
 
     def _holds(self, text: str) -> bool:
         return not self.definition.origin and text in repr(self.identify().surroundings.held)

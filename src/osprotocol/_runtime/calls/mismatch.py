@@ -143,8 +143,12 @@ def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callab
     """Return whether a record may be accepted for another call. A person's approval never may."""
     if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
         return False
+    if recorded.is_interrupted:  # a call with other arguments may have been inserted, and must not get its key
+        return recorded.name != asked.name and asked.changed(recorded) == set() if recorded.digest else True
+    if recorded.name == "message" and asked.kind == "request" and recorded.description != asked.description:
+        return False  # its own wait may come later
     if recorded.completed is None or recorded.completed.type == "step.failed":
-        return recorded.completed is not None or recorded.kind == "child" or recorded.is_interrupted
+        return recorded.completed is not None or recorded.kind == "child"
     outcome = recorded.completed.value or "null"
     outcome = load_large(outcome) if needs_loading(outcome) else outcome
     try:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from osprotocol._runtime.calls.scope import Scope, cells_of
 from osprotocol._runtime.failures import is_users
@@ -17,6 +18,7 @@ from osprotocol.workflow import Workflow
 
 _MEMBERS = 1_000
 """A larger container is data, and not a table of steps."""
+_uses_patches: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKeyDictionary()
 
 
 def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[str]:
@@ -55,6 +57,13 @@ def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[
                 pending += [cls, spaces[-1].get("__wrapped__")]
         pending = [space[name] for space in spaces for name in words.intersection(space)]
     return steps | (words - aliases)
+
+
+def uses_patches(workflow: Workflow[..., Any]) -> bool:
+    """Return whether a workflow's code refers to `ctx.patched`."""
+    if workflow not in _uses_patches:
+        _uses_patches[workflow] = "patched" in names_used(workflow.function, Scope(workflow.function), "")
+    return _uses_patches[workflow]
 
 
 def _words_in(code: CodeType, skipped: str) -> Iterator[str]:

@@ -32,13 +32,24 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
         return None
     changed = {name for name in now.keys() | known.keys() if now.get(name) != known.get(name)}
     for name in changed & new.keys():
-        before = {other: value for other, value in new.items() if other != name}
-        if name not in known or (isinstance(old, dict) and name in old):
-            with suppress(InvalidValueError):
-                arguments = task.parameters.load(encode(before | ({name: old[name]} if name in known else {})))
-                again = task.parameters.dump(*arguments, lambda what, losses: None)
-                changed -= {name} if _digests(again).get(name) == now[name] else set()
+        is_known = name not in known or (isinstance(old, dict) and name in old)
+        if is_known and _is_same_with(task, data, name, {name: old[name]} if name in known else {}):
+            changed.remove(name)
     return changed
+
+
+def differs_by_defaults(workflow: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> bool:
+    """Return whether each changed argument has its default now, or no parameter. A stored input includes defaults."""
+    changed = changed_inputs(workflow, data, recorded, stored) or ()
+    return bool(changed) and all(_is_same_with(workflow, data, name, {}) for name in changed)
+
+
+def _is_same_with(workflow: Workflow[..., Any], data: bytes, name: str, instead: dict[str, Any]) -> bool:
+    fields = {other: value for other, value in decode(data).items() if other != name} | instead
+    with suppress(InvalidValueError):
+        again = workflow.parameters.dump(*workflow.parameters.load(encode(fields)), lambda what, losses: None)
+        return _digests(again).get(name) == _digests(data).get(name)
+    return False
 
 
 def without_spelling(data: str | bytes) -> bytes:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, host_of, is_past, parts
+from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, host_of, is_past
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
@@ -26,17 +26,14 @@ def open_records(replay: Replay, code: str, edition: str) -> dict[str, Recorded]
 
     Those that the journal itself has left behind do not count: the losers of races, and what a release passed over.
     Nor do those that a failure interrupted, if the `code` is the same: its next attempt may take another path.
-    An interrupted step counts after an edit, and only the first in a group, whose concurrency may be lower now.
+    Likewise, a step that a stop interrupted counts only after an edit.
     """
     found = {
         at: one
         for at, one in replay.recorded.items()
         if one.completed is None and (one.last.number > replay.retry_event or one.code != code)
+        if at not in replay.interrupted or one.edition not in (code, edition)
     }
-    firsts: dict[str, str] = {}
-    for at in sorted(found.keys() & replay.interrupted, key=parts) if replay.interrupted else ():
-        if found[at].edition in (code, edition) or not (host_of(at) or firsts.setdefault(group_of(at), at) == at):
-            del found[at]
     if not found or next(iter(found)) == next(reversed(replay.recorded)):
         return found
     operations = {at for at, one in replay.recorded.items() if one.kind != "value"}

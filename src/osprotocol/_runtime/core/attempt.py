@@ -38,7 +38,7 @@ from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.interruptions import Crash
-from osprotocol._runtime.records import Previous, Recorded
+from osprotocol._runtime.records import Previous
 from osprotocol._runtime.replay import CANCEL, CLEANUP, OLD_CODE, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.interface import Liveness
@@ -372,11 +372,9 @@ class Attempt:
         else:
             stop_for(self.out, self.residence, self.replay, difference)
 
-    def may_replace(self, recorded: Recorded) -> bool:
-        """Return whether neither another worker's code nor a patch that is still in doubt may claim a record."""
-        replay = self.replay
-        is_settled = all((at, OLD_CODE + name) in replay.patches for name, at in replay.declined.items())
-        return is_settled and recorded.code not in self.codes_elsewhere() - {self.claim.workflow.code}
+    def may_have_late_patch(self) -> bool:
+        """Return whether a patch was false for want of a record, and no rehearsal has confirmed that."""
+        return any((at, OLD_CODE + name) not in self.replay.patches for name, at in self.replay.declined.items())
 
     def passes_over(self, difference: Difference) -> bool:
         """Return whether a person has accepted the same edit of this code at every position."""

@@ -20,6 +20,7 @@ from osprotocol._runtime.calls.describe import (
     OperationCall,
     changed_inputs,
     child_digest,
+    differs_by_defaults,
     input_mark,
     old_child_digest,
     without_spelling,
@@ -90,6 +91,10 @@ class RunCall(OperationCall):
             return None
         stored = _stored_input(self.attempt, recorded)
         return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
+
+    def differs_by_defaults(self, recorded: Recorded) -> bool:
+        stored = _stored_input(self.attempt, recorded)
+        return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored[0])
 
     def has_unstable_digest(self) -> bool:
         return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).is_restated

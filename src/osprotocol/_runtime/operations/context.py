@@ -106,7 +106,7 @@ class EmbeddedContext(Context):
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
         length = duration_ms(max(given_span(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
         position = branch.next_position()
-        call = OperationCall("sleep", "sleep")
+        call = OperationCall("sleep", "sleep", str(length))
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
         if recorded is not None and recorded.completed is not None:
             if not attempt.journal.replayed(branch, position):

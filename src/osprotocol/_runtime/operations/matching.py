@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, NoReturn, TypeVar, cast
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.positions import host_of
-from osprotocol._runtime.calls.compare import Conflict, after_crash, difference_of, misfit
+from osprotocol._runtime.calls.compare import Conflict, Difference, after_crash, difference_of, misfit
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
@@ -34,22 +34,28 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
         Unwind: the record is of another call; the run is stopped before any further effect.
     """
     matcher, replay = attempt.matcher, attempt.replay
-    found = matcher.compare(position, call)
+    loose, found = matcher.loose, matcher.compare(position, call)
     if found is None and replay.crashes and not all(one.is_patched(position) for one in attempt.crashes_at(position)):
-        attempt.stop_for_mismatch(after_crash(position, call, attempt.caller))
-        raise Unwind
+        _stop(attempt, after_crash(position, call, attempt.caller))
+    if matcher.loose > loose and attempt.may_have_late_patch():  # the other path may fit exactly
+        found = Conflict(replay.recorded[position], None, may_replace=True)
     if not isinstance(found, Conflict):
         return found
     recorded = found.recorded
-    if found.may_replace and attempt.may_replace(recorded):
+    is_free = found.may_replace and not attempt.may_have_late_patch()
+    if is_free and recorded.code not in attempt.codes_elsewhere() - {attempt.claim.workflow.code}:
         if recorded.is_interrupted:
             attempt.out.require_format(SAFE_RECOVERY)
         matcher.replace(position)
         return None
     difference = difference_of(found, call, attempt.caller, partial(fetch_now, attempt))
-    if attempt.passes_over(difference):
-        attempt.journal.record(c.Entry(ACCEPTED, position, call.name, call.digest))
-        return matcher.lend(recorded)
+    if not attempt.passes_over(difference):
+        _stop(attempt, difference)
+    attempt.journal.record(c.Entry(ACCEPTED, position, call.name, call.digest))
+    return matcher.lend(recorded)
+
+
+def _stop(attempt: Attempt, difference: Difference) -> NoReturn:
     attempt.stop_for_mismatch(difference)
     raise Unwind
 

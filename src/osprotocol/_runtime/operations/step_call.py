@@ -48,10 +48,9 @@ class StepCall(DescribedStep):
         attempt, definition = self.attempt, self.definition
         if recorded is not None or attempt.replay.undone or attempt.replay.displaced:
             root = attempt.claim.state.root_of_steps
-            key, digest = attempt.matcher.take_key(self, recorded, root)
-            if recorded is not None and digest != self.digest:
-                self.names = mark_in(recorded)
-            self.digest = digest
+            key, kept = attempt.matcher.take_key(self, recorded, root)
+            if kept is not None and kept.digest != self.digest:
+                self.digest, self.names = kept.digest, mark_in(kept)
             self.key = None if key == f"{root}:{self.position}" else key
         if definition.title is not None:
             recorded_title = None if recorded is None else recorded.last.title

@@ -36,10 +36,13 @@ def _rank(member: Any) -> tuple[Any, ...]:
 class _InOrder:
     """Makes a set iterate and print in order. To pydantic it stays a set, so a union chooses the same member."""
 
-    members: Iterable[Any]
+    members: Iterable[Any] = ()
+    original: Any = None
 
-    def __iter__(self) -> Iterator[Any]:
-        return iter(self.members)
+    def __iter__(self: Any) -> Iterator[Any]:
+        # A validator may have changed it, or made another one of its class.
+        plain = set(self)
+        return iter(self.members if plain == self.original else in_order(plain))
 
     def __repr__(self) -> str:
         return ("{%s}" if isinstance(self, set) else "frozenset({%s})") % ", ".join(map(repr, self))
@@ -77,7 +80,7 @@ def _stand_in(value: Any, visit: Callable[[Any], Any], in_records: bool) -> Any:
         return tuple.__new__(cls, parts.values())
     if cls in SETS:
         made = _IN_ORDER[cls](value)
-        made.members = list(parts.values())
+        made.members, made.original = list(parts.values()), value
         return made
     made = copy(value)
     for key, part in parts.items():

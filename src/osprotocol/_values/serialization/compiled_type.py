@@ -31,7 +31,6 @@ from typing_extensions import TypedDict
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.annotations import names_in_fields
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
-from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol._values.serialization.core_schemas import (
     INNER,
@@ -50,7 +49,7 @@ from osprotocol._values.serialization.core_schemas import (
 )
 from osprotocol._values.serialization.json_schema import json_schema
 from osprotocol._values.serialization.members import TAG, Members, with_tags
-from osprotocol._values.serialization.provenance import Provenance, layout_of
+from osprotocol._values.serialization.provenance import ORDER, Provenance, layout_of
 from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
@@ -150,9 +149,9 @@ class CompiledType:
         return (value, False) if layout_of(named) == guessed else (named, True)
 
     def is_rearranged(self, value: Any, data: bytes, written: Provenance) -> bool:
-        """Whether a serializer has moved the records of a value, as by sorting a set, so that its layout is wrong."""
-        if classes_in(value).isdisjoint((set, frozenset)):
-            return False  # any other order is part of the value, and is compared
+        """Whether a serializer has moved the records of a value, as by sorting them, so that its layout is wrong."""
+        if repr(ORDER) not in repr(written.layout):
+            return False  # each column has one class, so no order matters
         self.members.tag(tree := from_json(data), written)
         with suppress(ValueError, TypeError):
             return bool(self._tagged("usual").validate_json(to_json(tree)) != value)

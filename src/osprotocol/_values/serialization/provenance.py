@@ -108,7 +108,8 @@ def _layout(values: list[Any], above: frozenset[int]) -> Layout:
         group = list(compress(values, map(label.__eq__, labels)))
         ids, own = frozenset(map(address, filter(None, group) if label == ITEMS else group)), set(map(type, group))
         if not above.isdisjoint(ids):
-            continue  # it contains itself, in a field that is not written
+            layout |= {} if label == ITEMS else {label: {}}
+            continue  # it may contain itself, in a field that is not written
         if label != ITEMS:
             layout[label] = {}
             for name in sorted(set(flat(filter(None, map(declared_fields, own))))):
