@@ -9,11 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind, groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.marks import take_marks
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
+from osprotocol.protocol.events import STEPS_RUNNING
 
 CRASH = "osprotocol crash"
 """The name under which a person accepts changed code after a crash."""
@@ -53,7 +55,7 @@ class Crash(NamedTuple):
         patched: the positions from which a patch has kept the run on its old code since.
     """
 
-    editions: set[str | None]
+    editions: list[str | None]
     ended: frozenset[str]
     patched: set[str]
 
@@ -68,4 +70,12 @@ def crash_at(event: Event, edition: str, recorded: Mapping[str, Recorded], answe
     """Return the crash that an event reports."""
     waits = {at: one for at, one in recorded.items() if one.completed is None and one.kind != "step"}
     slept = {at for at, one in waits.items() if one.kind == "sleep" and decode(one.last.value)["until"] <= event.at}
-    return Crash({edition}, frozenset(slept | (waits.keys() & answered.keys())), set())
+    return Crash([edition], frozenset(slept | (waits.keys() & answered.keys())), set())
+
+
+def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:
+    """Yield the events that pass both on to a retry. They show no step, and that of a crash has its edition as name."""
+    empty = c.Entry(STEPS_RUNNING, value='{"steps":[]}')
+    if calls := [RunningCall(one.position, one.name, one.marked_digest, one.key, one.edition) for one in interrupted]:
+        yield empty._replace(digest=digest_for(calls))
+    yield from (empty._replace(name=one.editions[-1]) for one in crashes)

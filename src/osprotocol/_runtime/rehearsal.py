@@ -7,6 +7,7 @@ Rehearsing both ways shows which.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Hashable
 from typing import Any
 
 from osprotocol._foundation import limits
@@ -147,10 +148,15 @@ class Rehearsal(ReplayCheck):
 async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> Rehearsal:
     """Return the rehearsal that fits a journal best, with the fewest assumed patches."""
     best = last = await Rehearsal(worker, workflow, state, events).finish_with(frozenset())
+    seen: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
     untried: dict[frozenset[str], tuple[tuple[bool, int], int]] = {}
     while (best.differences or best.matcher.replaced or best.matcher.loose) and len(tried) < _PASSES:
-        for assumed in (last.assumed | {name} for name in reversed(last.replay.declined)):
+        # Only a patch that has changed something, and for no worse, is combined with others.
+        outcome = last.distance, tuple((one.text, one.accept) for one in last.differences), *last.matcher.new_calls
+        is_promising = last.distance <= best.distance and outcome not in seen
+        seen.add(outcome)
+        for assumed in (last.assumed | {name} for name in reversed(last.replay.declined) if is_promising):
             if assumed not in tried:
                 untried.setdefault(assumed, (last.distance, len(assumed)))
         if not untried:

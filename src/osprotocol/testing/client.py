@@ -38,7 +38,7 @@ class _Activity:
         parts = (engine.writer, engine.readers, engine.run_logs, self._people)
         attempts = engine.worker.attempts.values()
         is_running = any(one.scheduler.runnable > 0 and not one.claim.is_over for one in attempts)
-        is_settled = not is_running and not any(one.local(IdleChecks) for one in attempts)
+        is_settled = not (is_running or engine.worker.rehearsals) and not any(one.local(IdleChecks) for one in attempts)
         return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 
     @property

@@ -20,7 +20,7 @@ def pay(account: str, cents: int) -> int:
 
 
 def caller_of(*records, code="old"):
-    workflow = SimpleNamespace(function=pay, code=code, _edition=code, version=None)
+    workflow = SimpleNamespace(function=pay, code=code, _edition=code, version=None, _is_task=False)
     replay, hosting = read_journal(events_of(*records)), ContextVar("hosting", default=None)
     return Caller(workflow, "run", replay, SimpleNamespace(seen=0), copy_context(), hosting)
 

@@ -182,3 +182,35 @@ async def test_a_retry_asks_before_a_task_is_repeated_for_its_defaults(app, para
     await retry(app, ("to, seconds=5", "1"), (parameters, "1"), AFTER_FAILURE, how="task")
     await app.answer("accept")
     assert (app.is_done, app.done.count("send")) == (True, 1)
+
+
+SEND = code("text", "", IGNORE)[1]
+
+
+async def test_swapped_calls_do_not_get_each_others_results(app):
+    body = "for text in {!r}:\n    await ctx.step(send, text)" + WAIT
+    await app.deploy(body.format("ab"), SEND)
+    await app.start()
+    await app.deploy(body.format("ba"), SEND)
+    await app.wake()
+    assert "accept" not in app.request.payload
+
+
+async def test_hosted_calls_that_differ_only_in_what_is_ignored_are_not_guessed(app):
+    body = "async def job():\n    await asyncio.gather(*[ctx.step(send, one) for one in {!r}])\nawait ctx.host(job())"
+    await app.deploy(body.format("ab") + WAIT, f"import asyncio\n{SEND}")
+    await app.start()
+    await app.deploy(body.format("BA") + WAIT, f"import asyncio\n{SEND}")
+    await app.wake()
+    assert app.request.payload["reason"] == "mismatch"
+
+
+@pytest.mark.parametrize("how", ["step", "task"])
+async def test_after_the_failure_a_call_that_has_moved_asks_too(app, how):
+    await retry(app, *IGNORED["changed"], AFTER_FAILURE.replace("finally", "    ctx.now()\nfinally"), IGNORE, how)
+    assert app.request.payload["reason"] == "uncertain"
+
+
+async def test_a_failed_task_keeps_its_key_if_it_gains_a_default(app):
+    await retry(app, ("to", "1"), ("to, site='a'", "1"), "{}", how="task", fails="send")
+    assert (app.is_done, len(app.keys["send"])) == (True, 1)

@@ -7,6 +7,7 @@ INSERTED = f"await ctx.step(screen)\n{CHARGE}"
 PATCHED = f"if ctx.patched('screen'):\n    {INSERTED}"
 WAIT = "await ctx.wait_for_message('go')\n"
 HOSTED = f"async def job():\n    {CHARGE}\nawait ctx.host(job())"
+VARYING = "await ctx.step(charge, len(effect.__self__.done))"
 BOTH = pytest.mark.parametrize("kill", [False, True], ids=["stop", "kill"])
 
 
@@ -37,7 +38,7 @@ async def test_a_new_patch_after_it_is_true(app, kill):
 
 
 @BOTH
-@pytest.mark.parametrize("code", [PATCHED, "await ctx.step(charge, len(effect.__self__.done))"])
+@pytest.mark.parametrize("code", [PATCHED, VARYING])
 async def test_unchanged_code_never_asks(app, kill, code):
     await interrupt(app, code)
     await app.deploy(code, kill=kill)
@@ -203,3 +204,17 @@ async def test_a_retry_asks_before_it_executes_the_step_with_other_arguments(app
     await app.retry()
     await app.answer("retry")
     assert app.is_done
+
+
+async def test_a_retry_remembers_the_kill(app):
+    await interrupt(app, CHARGE)
+    await app.deploy("raise KeyError", kill=True)
+    await app.deploy(PATCHED)
+    await app.retry()
+    assert has_kept_its_key(app)
+
+
+async def test_unchanged_code_that_passes_other_arguments_gets_a_warning(app):
+    await interrupt(app, VARYING)
+    await app.deploy(VARYING)
+    assert any("not deterministic" in line.message for line in await app.runs[0].read_logs())

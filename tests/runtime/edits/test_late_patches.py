@@ -73,3 +73,11 @@ async def test_a_retry_goes_the_way_that_the_failed_attempt_went(app, was_new, o
     await (app.clock.advance(600) if options else app.retry())
     await app.settle()
     assert (app.is_done, app.done) == (True, ["charge", str(was_new), "charge"])
+
+
+async def test_each_patch_that_does_not_matter_costs_one_rehearsal(app):
+    await app.deploy("await ctx.step(charge)" + WAIT)
+    await app.start()
+    await app.deploy("passes.append([ctx.patched(f'p{n}') for n in range(7)])\nawait ctx.sleep(1)", "passes = []")
+    await app.wake()
+    assert len(app.module.passes) == 2 + 7

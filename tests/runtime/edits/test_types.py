@@ -37,12 +37,13 @@ async def test_the_alias_of_a_renamed_field_also_holds_in_arguments(app, head):
     assert (app.is_done, app.done) == (True, ["a"])
 
 
-async def test_a_reordered_union_repeats_no_task_in_a_retry(app):
+@pytest.mark.parametrize("edited", ["Unpaid | Paid", "Paid | Unpaid, site='a'"])
+async def test_a_safe_edit_repeats_no_task_that_has_moved_in_a_retry(app, edited):
     body = "try:\n    await ctx.step(charge)\n    ctx.now()\nfinally:\n    await ctx.run(relay, Unpaid('1'))"
     app.fails.add("charge")
     await app.deploy(body, BILLS.format("Paid | Unpaid"))
     await app.start()
-    await app.deploy(body, BILLS.format("Unpaid | Paid"))
+    await app.deploy(body, BILLS.format(edited))
     await app.retry()
     assert (app.is_done, app.done) == (True, ["charge", "Unpaid(number='1')", "charge"])
 

@@ -12,7 +12,7 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.interruptions import RunningCall, digest_for
+from osprotocol._runtime.interruptions import entries_for
 from osprotocol._runtime.records import Previous, Recorded
 from osprotocol._runtime.replay import (
     ACCEPTED,
@@ -33,7 +33,6 @@ from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError
-from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.run import RunStatus
 
 _UNSUCCESSFUL = (RunStatus.FAILED, RunStatus.CANCELLED)
@@ -287,7 +286,7 @@ def _kept_for_fork(events: list[Event]) -> Replay:
     replay = read_journal(events)
     for position in [position for position, one in replay.recorded.items() if one.completed is None]:
         del replay.recorded[position]
-    replay.interrupted.clear()
+    replay.interrupted, replay.crashes = {}, ()
     return replay
 
 
@@ -310,8 +309,8 @@ def _inherit(transaction: Transaction, key: int, source: RunState, events: list[
     if kept.recorded or patches:
         transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
     running = (one for at, one in kept.interrupted.items() if at not in kept.late)
-    if calls := [RunningCall(one.position, one.name, one.marked_digest, one.key, one.edition) for one in running]:
-        transaction.apply(key, c.TakeOver((c.Entry(STEPS_RUNNING, digest=digest_for(calls), value='{"steps":[]}'),)))
+    if unknown := tuple(entries_for(running, kept.crashes)):
+        transaction.apply(key, c.TakeOver(unknown))
     messages.inherit_consumed(transaction, source.key, key, set(kept.recorded), {one.position for one in kept.reusable})
 
 

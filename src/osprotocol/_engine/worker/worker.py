@@ -60,6 +60,7 @@ class Worker:
         key: its row in the table of workers; None until it has registered.
         accepts: whether it claims runs.
         stores_schedules: whether it stores the schedules that workflows declare.
+        rehearsals: how many of its runs have no attempt, because they are being rehearsed.
         left: runs that fit only other workers' code, or whose ancestor's queue is paused, each with its last event.
             They are not claimed here until they have a newer event, or the workers or pauses change.
     """
@@ -97,6 +98,7 @@ class Worker:
         self.accepts = False
         self.queues = queues
         self.stores_schedules = False
+        self.rehearsals = 0
         self.left: dict[int, int] = {}
         self.starts = StartCommands(writer, clock, ids)
         self.callbacks: Callbacks = Callbacks(self, self.tasks, self.serves)
@@ -319,7 +321,14 @@ class Worker:
         """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
         from osprotocol._engine.worker.mismatches import settle  # as in `start_code`
 
-        self.tasks.spawn(settle(attempt, difference))
+        async def rehearse() -> None:
+            try:
+                await settle(attempt, difference)
+            finally:
+                self.rehearsals -= 1
+
+        self.rehearsals += 1
+        self.tasks.spawn(rehearse())
 
     def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel`` in the background, and record its verdict."""

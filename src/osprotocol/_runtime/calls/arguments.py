@@ -193,6 +193,11 @@ def count_in(recorded: str) -> int | None:
     return None if count is None else int(count, 16)
 
 
+def part_of(scalar: Any) -> str:
+    """The digest that a number or a text has among the parts."""
+    return _digests({0: scalar})["0"][1]
+
+
 def is_argument_in(recorded: str, slot: str, value: Any, data: Any) -> bool | None:
     """Whether the parts of a digest have a value, with this `data`, at an index or keyword; None if they have none."""
     known, now = _known_parts(recorded[WHOLE:]), _digests({slot: data})

@@ -6,13 +6,14 @@ digest has no parts that tell them apart, each name has a digest of its own: ``@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from hashlib import sha256
 from itertools import takewhile
 from typing import Any
 
 from osprotocol._definition.parameter_names import ParameterNames
-from osprotocol._runtime.calls.arguments import Arguments, count_in, is_argument_in
+from osprotocol._runtime.calls.arguments import Arguments, count_in, is_argument_in, part_of
 from osprotocol._runtime.marks import SEPARATOR
 from osprotocol._runtime.records import MARK, WHOLE, Recorded
 from osprotocol._values.identity.content import as_json
@@ -50,6 +51,20 @@ def mark_in(recorded: Recorded) -> str:
 def digests_in(recorded: Recorded) -> dict[str, str]:
     """Return the entries of a record's mark, each with its digest if it has one."""
     return dict(entry.partition(":")[::2] for entry in mark_in(recorded).removeprefix(NAMES).split())
+
+
+def with_equal_scalars(data: Mapping[str, Any], records: Iterable[Recorded]) -> Iterable[Recorded]:
+    """Drop the records that name one of these numbers or texts without its digest. It is a cheap first test."""
+    for name, value in data.items():
+        if type(value) in (int, str):
+            whole, part = digests_of({name: value})[name], part_of(value)
+            named = re.compile(rf"[( ]{name}\b")
+            records = [
+                one
+                for one in records
+                if not named.search(one.marks) or whole in (text := f"{one.digest}{one.marks}") or part in text
+            ]
+    return records
 
 
 def spellings(parameters: ParameterNames, given: Mapping[str, Any]) -> Iterator[Arguments]:

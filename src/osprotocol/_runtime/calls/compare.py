@@ -9,9 +9,10 @@ their positions. But if the code repeats such a call, its effect has already hap
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
-from itertools import chain
+from itertools import chain, filterfalse, islice
 
 from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
+from osprotocol._runtime.calls.by_name import with_equal_scalars
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall, mark_in
 from osprotocol._runtime.calls.edits import Edit, edit_of
 from osprotocol._runtime.calls.identity import Likeness
@@ -41,6 +42,8 @@ __all__ = [
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
 _ID_START, _ID_END = 8, 6
+_MOST_INPUTS = 20
+"""How many stored inputs at other positions a call is compared with. Calls come in the order of their records."""
 
 
 class Matcher:
@@ -52,7 +55,7 @@ class Matcher:
         diverged: the `ctx.host` positions whose code has departed from the attempt whose records it may reuse.
         lent: the records that stand for a changed call, until the code makes the call that they are of.
         loose: how many calls have kept their records despite an ignored argument or another duration.
-        recalled: the positions of the lent records whose own call came later, and found no record of its own.
+        recalled: the positions of the lent records whose own call came later, and of those calls.
     """
 
     def __init__(self, caller: Caller) -> None:
@@ -63,17 +66,17 @@ class Matcher:
         self.lent: dict[Hashable, Recorded] = {}
         self._ever_lent: dict[Hashable, Recorded] = {}
         self.loose = 0
-        self.recalled: tuple[str, ...] = ()
+        self.recalled: set[str] = set()
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
         caller, replay = self._caller, self._replay
-        recorded = replay.recorded.get(position)
+        recorded, own = replay.recorded.get(position), None
         if self.lent and (own := self._lent_as(call)) is not None:
             if recorded is not None and recorded.name == call.name and call.differing(recorded) is None:
                 del self.lent[own]
             else:
-                self.recalled += (self.lent[own].position,)
+                self.recalled |= {self.lent[own].position, position}
         if recorded is None:
             if replay.unclaimed or replay.cursor < len(replay.order):
                 self.new_calls[position] = call
@@ -90,9 +93,13 @@ class Matcher:
             self.loose += call.kind == "sleep" and call.digest != recorded.digest and not caller.has_written(recorded)
             return recorded
         is_edited = not caller.has_written(recorded)
-        if parts is not None and (call.ignores_changes(recorded) or (recorded.is_interrupted and not is_edited)):
-            self.loose += is_edited
-            return self.lend(recorded) if is_edited else recorded
+        if parts is not None and recorded.is_interrupted and not is_edited:
+            return recorded
+        if parts is not None and own is None and call.ignores_changes(recorded):
+            if not self._was_made_before_retry(call):
+                self.loose += is_edited
+                return self.lend(recorded)
+            self.recalled.add(position)
         is_accepted = recorded.kind == call.kind and call.is_accepted(recorded)
         if is_accepted and not (position in replay.unused_accepts and is_still_called(recorded, call, caller)):
             return self.lend(recorded)
@@ -110,6 +117,10 @@ class Matcher:
             return True
         has_key_elsewhere = any(one.name == call.name and one.is_interrupted for one in replay.unclaimed.values())
         return not has_key_elsewhere and self._caller.may_call(interrupted, call)
+
+    def _was_made_before_retry(self, call: OperationCall) -> bool:
+        pools, whole = (self._replay.undone, self._replay.reusable), next(call.spelled_digests())
+        return any(any(one.with_arguments(call.name, whole, call.kind)) for one in pools)
 
     def _lent_as(self, call: OperationCall) -> Hashable | None:
         keys = ((call.kind, call.name, whole) for whole in call.spelled_digests()) if self.lent else ()
@@ -130,7 +141,7 @@ class Matcher:
         """Return the smallest edit that explains an unclaimed hosted record, whose position derives from arguments."""
         host = group_of(missing.position) if host_of(missing.position) and missing.kind in ("step", "child") else None
         calls = (one for at, one in self.new_calls.items() if group_of(at) == host and one.name == missing.name)
-        edits = (edit for one in calls if (edit := edit_of(missing, one)).names and edit.decorator)
+        edits = (edit for one in calls if (edit := edit_of(missing, one)).names - {*edit.ignored} and edit.decorator)
         return min(edits, key=lambda edit: len(edit.names), default=None)
 
     def forget_new_calls(self) -> None:
@@ -192,6 +203,8 @@ class Matcher:
                 kept = recorded  # by which a replay sees that this call has taken the key
             if self._caller.draws is not None:
                 self._caller.draws.confirm(call.position, recorded)
+        if recorded is None and self._caller.workflow._is_task:  # it has one call, whatever defaults a deploy adds
+            recorded = next(reversed(self._replay.undone.at(call.position)), None)
         if recorded is not None:
             return _key_of(recorded, root), kept
         if call.position not in self._replay.displaced:
@@ -206,10 +219,15 @@ class Matcher:
         if found is None:
             others = reusable.with_arguments(call.name, (call.digest or "")[:WHOLE], call.kind)
             others = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else others
-            found = next(filter(call.can_reuse, others), None)
+            found = next(filter(call.can_reuse, chain(others, self._edited_runs(call))), None)
             if found is not None:
                 reusable.remove(found)
         return found
+
+    def _edited_runs(self, call: OperationCall) -> Iterable[Recorded]:
+        """Return the oldest unclaimed runs that other code has started. A new default changes all their digests."""
+        records = islice(self._replay.reusable.with_name(call.kind, call.name), _MOST_INPUTS)
+        return [one for one in records if one.run_id and _may_have_effect(one) and not self._caller.has_written(one)]
 
     def take_moved_answer(self, position: str, call: OperationCall) -> Recorded | None:
         """Take the oldest message or answer for the same request in the same branch, if its position has changed."""
@@ -229,15 +247,18 @@ class Matcher:
     def suspects(self, position: str, call: OperationCall) -> list[Match]:
         """Return the records that a new call may repeat, after an edit or because a value of ours has changed."""
         draws, replay = self._caller.draws, self._replay
-        if interrupted := replay.undone.interrupted(call.name, position):
-            return [Match(interrupted[0], Likeness.CHANGED, "that was interrupted, and had other arguments")]
+        for one in filterfalse(self._caller.has_written, replay.undone.interrupted(call.name, position)):
+            return [Match(one, Likeness.CHANGED, "that was interrupted, and had other arguments")]
         here = [one for one in replay.reusable.at(position) if one.name == call.name and _may_have_effect(one)]
         if call.step is not None and call.step.options.ignore_changes:
-            others = filter(_may_have_effect, chain(here, replay.reusable.with_name(call.kind, call.name)))
+            covers, ignored = call.step.parameters.covers, call.step.options.ignore_changes
+            compared = {name: value for name, value in call.by_name().items() if not covers(ignored, name)}
+            close = with_equal_scalars(compared, replay.reusable.with_name(call.kind, call.name))
+            others = filter(_may_have_effect, chain(here, close))
             unproven = (one for one in here if not mark_in(one) and call.changed(one) is None)
             if found := next(chain(filter(call.ignores_changes, others), unproven), None):
                 return [Match(found, Likeness.CHANGED, "it may differ only in what its ignore_changes names")]
-        for one in here:
+        for one in (*here, *self._edited_runs(call)):
             if not self._caller.has_written(one) and call.differs_by_defaults(one):
                 return [Match(one, Likeness.CHANGED, "a default has changed, or a parameter was removed")]
         records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))

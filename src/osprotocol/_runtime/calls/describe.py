@@ -160,6 +160,10 @@ class OperationCall:
         """Return the parameters whose arguments differ; None unless the record proves the others equal."""
         return None
 
+    def by_name(self) -> dict[str, Any]:
+        """Return the JSON data of its arguments, by parameter."""
+        return {}
+
     def ignores_changes(self, recorded: Recorded) -> bool:
         """Return whether a record differs only in arguments that `ignore_changes` names."""
         step = self.step
@@ -304,6 +308,9 @@ class DescribedStep(OperationCall):
 
     def spelled_digests(self) -> Iterator[str]:
         return (one.digest for one in self._spellings())
+
+    def by_name(self) -> dict[str, Any]:
+        return self.definition.parameters.bind(*self.arguments.data)
 
     def _spellings(self) -> Iterator[Arguments]:
         arguments, parameters = self.arguments, self.definition.parameters

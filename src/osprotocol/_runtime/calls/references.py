@@ -55,7 +55,7 @@ def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[
             elif kind_of(value) in ("object", "record", "callable"):
                 spaces.append(attributes_of(value))
                 pending += [cls, spaces[-1].get("__wrapped__")]
-        pending = [space[name] for space in spaces for name in words.intersection(space)]
+        pending = [space.get(name) for space in spaces for name in words.intersection(space)]
     return steps | (words - aliases)
 
 

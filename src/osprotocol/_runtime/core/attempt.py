@@ -385,7 +385,7 @@ class Attempt:
     def crashes_at(self, position: str) -> list[Crash]:
         """Return the crashes in which other code may have begun a step at a position, and left no record."""
         workflow = self.claim.workflow
-        found = [one for one in self.replay.crashes if one.editions.isdisjoint((workflow.code, workflow._edition))]
+        found = [one for one in self.replay.crashes if {workflow.code, workflow._edition}.isdisjoint(one.editions)]
         return [] if not found or workflow._is_task or self.replay.has_passed(position) else found
 
     def stop_if_unclaimed(self, how: str) -> bool:

@@ -6,8 +6,11 @@ positions are swapped, and a patch keeps that for later passes. The call is then
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from osprotocol._lifecycle.positions import group_of
 from osprotocol._runtime.calls.compare import is_edit_of
+from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.records import Recorded
 
@@ -57,9 +60,15 @@ def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
         return False  # it may be what the answer was to decide
     for branch, call in calls.items():
         if group_of(branch.position) == host and branch.wait is not None and is_edit_of(call, missing):
+            if call.ignores_changes(missing) and _have_other(calls.values(), call, missing):
+                continue  # only what is ignored tells them apart
             swaps.add(attempt, branch.position, missing.position)
             del new_calls[branch.position]
             branch.move_to(missing.position)
             attempt.scheduler.throw(branch.wait, Renumbered())
             return True
     return False
+
+
+def _have_other(calls: Iterable[OperationCall], call: OperationCall, missing: Recorded) -> bool:
+    return any(one.digest != call.digest and is_edit_of(one, missing) for one in calls)

@@ -92,6 +92,9 @@ class RunCall(OperationCall):
         stored = _stored_input(self.attempt, recorded)
         return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
 
+    def by_name(self) -> dict[str, Any]:
+        return dict(decode(self.data))
+
     def differs_by_defaults(self, recorded: Recorded) -> bool:
         stored = _stored_input(self.attempt, recorded)
         return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored[0])

@@ -52,6 +52,9 @@ class StepCall(DescribedStep):
             if kept is not None and kept.digest != self.digest:
                 self.digest, self.names = kept.digest, mark_in(kept)
             self.key = None if key == f"{root}:{self.position}" else key
+        if recorded and recorded.is_interrupted and self.differing(recorded) and not self.ignores_changes(recorded):
+            text = f"step {self.name} runs again with the key of an interrupted call, but with other arguments"
+            attempt.claim.warn_once(f"{text}; the code is not deterministic, as when it loops over a set")
         if definition.title is not None:
             recorded_title = None if recorded is None else recorded.last.title
             self.title = recorded_title or titled(definition.title, definition.function, *self.original_arguments)
