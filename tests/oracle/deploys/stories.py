@@ -71,8 +71,8 @@ class Story:
             return False
         if self.edit.kind == "change an argument" and "outage" in kinds_in(self.old):
             return False  # past the failure, a retry rightly takes other arguments for another call
-        if self.edit.kind in LATE and self.kills and self._is_running_at(self.edit.target):
-            return False  # a documented limit: no record shows which way the run went, so the patch is false
+        if self._hides_a_killed_step or self._has_late_patch_past_failure:
+            return False  # documented limits: no record shows which way the run went, so the patch is false
         has_run = self.deploy_ms < math.inf or self.undisturbed.status == "failed"
         return has_run and (self.edit.kind == "none" or len(set(self.sources)) == 2)
 
@@ -99,12 +99,32 @@ class Story:
         """Whether the run has reached a statement before the deploy."""
         return any(began < self.deploy_ms for began, _ in self.undisturbed.spans[number])
 
-    def _is_running_at(self, number: int) -> bool:
-        """Whether the deploy may interrupt a step that began together with a statement."""
-        spans = self.undisturbed.spans
-        slow = [span for node, _ in walk(self.old) if node.kind == "slow" for span in spans[node.number]]
-        running = {began for began, ended in slow if began < self.deploy_ms < ended or not self.undisturbed.is_certain}
-        return any(began in running for began, _ in spans[number])
+    @property
+    def _hides_a_killed_step(self) -> bool:
+        """Whether the new code reaches a patch in place of a killed step, and its old arm is not the killed code."""
+        old = self.undisturbed
+        slow = [span for node, _ in walk(self.old) if node.kind == "slow" for span in old.spans[node.number]]
+        running = {began for began, ended in slow if began < self.deploy_ms < ended or not old.is_certain}
+        if not (self.kills and running):
+            return False
+        if self.edit.kind in LATE:
+            return any(began in running for began, _ in old.spans[self.edit.target])
+        if self.edit.kind not in ARBITRARY or self.is_safe:
+            return False
+        new = _plain(self.new, is_down=True, cancel_ms=self.cancel_ms)
+        patches = [node.number for node, _ in walk(self.new) if node.kind == "patched"]
+        return any(began in running for number in patches for began, _ in new.spans[number])
+
+    @property
+    def _has_late_patch_past_failure(self) -> bool:
+        """Whether a retry reaches a late patch after the failure, where the failed run had completed more steps."""
+        failed = self.undisturbed
+        if self.edit.kind not in LATE or not any(
+            failed.failed_ms <= one.at_ms < self.deploy_ms for one in failed.effects
+        ):
+            return False
+        spans = _plain(self.old, is_down=False, cancel_ms=None).spans[self.edit.target]
+        return any(began >= failed.failed_ms for began, _ in spans)
 
     def smaller(self) -> Iterator[Story]:
         """Stories that lack one thing of this one."""

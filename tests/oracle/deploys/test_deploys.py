@@ -31,14 +31,8 @@ STORIES = {
     "a field is renamed": Story((Node("profile", 1), SLEEP), Edit("rename a field")),
     "a set changes its order": Story((Node("set task", 1), SLEEP), Edit("none")),
     "a retry moves a task whose union has changed": Story((COLLECTED, Node("union task", 5)), Edit("reorder a union")),
-    "a message is accepted for another wait": Story((MESSAGE, SLEEP), Edit("insert", 3, seed=A_MESSAGE), deploy=1),
+    "a message is accepted for another wait": Story((MESSAGE, SLOW), Edit("insert", 3, seed=A_MESSAGE), deploy=1),
     "a hosted step was killed": Story((Node("host", 20, ((SLOW,),)),), Edit("add a parameter"), kills=True),
-    "an old patch follows a killed step": Story(
-        (SLOW, Node("patched", 20, ((),)), STEP), Edit("delete", 4), kills=True
-    ),
-    "a retry meets a late patch": Story(
-        (COLLECTED, Node("step", 5)), Edit("late patch of a replacement", 5, seed=A_STEP)
-    ),
 }
 
 

@@ -74,7 +74,8 @@ def _of_sequel(story: Story, outcome: Outcome) -> Iterator[Fault]:
         for one in sequel.accepted
     ):
         judges += [_of_effects, _of_answers, _against_plain_python]
-        story = replace(story, edit=Edit("none")) if sequel.is_rolled_back else story
+        if sequel.is_rolled_back and not any(_is_replaced(one, outcome) for one in outcome.requests):
+            story = replace(story, edit=Edit("none"))
     action = "a rollback" if sequel.is_rolled_back else "accept"
     for fault in (fault for judge in judges for fault in judge(story, sequel)):
         yield Fault(f"{fault.kind} after {action}", f"{fault.detail}; accepted: {sequel.accepted}")
