@@ -33,6 +33,9 @@ STORIES = {
     "a retry moves a task whose union has changed": Story((COLLECTED, Node("union task", 5)), Edit("reorder a union")),
     "a message is accepted for another wait": Story((MESSAGE, SLOW), Edit("insert", 3, seed=A_MESSAGE), deploy=1),
     "a hosted step was killed": Story((Node("host", 20, ((SLOW,),)),), Edit("add a parameter"), kills=True),
+    "a retry meets a late patch": Story(
+        (COLLECTED, Node("step", 5)), Edit("late patch of a replacement", 5, seed=A_STEP)
+    ),
 }
 
 
