@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass, make_dataclass
 from datetime import date
-from typing import Annotated, Any, Generic, Literal, TypeVar
+from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar
 
 import pytest
 from pydantic import (
@@ -84,7 +84,13 @@ class Own(BaseModel):
         super().__init__(**fields)
 
 
+class Entry(NamedTuple):
+    number: int
+    order: Order
+
+
 D, W = Deposit(5), Withdraw(5)
+LEAF = Tree(theOrder=W)
 UNIONS = {
     "optional": (Order | None, W),
     "list": (list[Order | int | None], [W, None, D, 1, W] * 4),
@@ -96,6 +102,8 @@ UNIONS = {
     "beside a dict": (dict[str, int] | Withdraw, W),
     "strict subclass": (Opened | Reopened, Reopened(onDay=date(2027, 1, 1))),
     "recursive": (Tree, Tree(theOrder=D, below=[Tree(theOrder=W), Tree(theOrder=D)])),
+    "at two depths": (list[Tree], [LEAF, Tree(theOrder=W, below=[LEAF])]),
+    "in a named tuple": (Entry, Entry(1, W)),
     "generic": (Box[Deposit] | Box[Withdraw], Box[Withdraw](item=W)),
     "root": (RootModel[list[Order]], RootModel[list[Order]]([D, W])),
     "validated": (Debit, Debit(order=W)),

@@ -100,7 +100,8 @@ class Members:
                     if key in field.keys:
                         keys, nodes = keys + field.keys, [*nodes, field.schema]
             elif isinstance(key, int):
-                items = list(nodes_in(one.get("items_schema")))
+                named = one.get("fields") or one.get("arguments_schema", {}).get("arguments_schema")  # older pydantic
+                items = list(nodes_in(one.get("items_schema", named)))
                 nodes += items[key : key + 1] or items[-1:]
             else:
                 nodes += nodes_in(one.get("values_schema"))

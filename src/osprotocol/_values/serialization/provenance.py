@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
-from itertools import compress, repeat
+from itertools import compress, islice, repeat
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic import RootModel
@@ -21,6 +21,7 @@ from pydantic import RootModel
 from osprotocol._values.annex import PROVENANCE, Notes, annex_for, annex_of, notes_in
 from osprotocol._values.inspection.columns import address, flat
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
+from osprotocol._values.inspection.traversal import levels_of
 
 Layout: TypeAlias = dict[str, Any]
 
@@ -96,6 +97,10 @@ def _label(cls: type) -> str:
     return name_of(cls) if kind == "record" and declared_fields(cls) is not None else ""
 
 
+def _contains_itself(value: Any) -> bool:
+    return any(address(value) in map(address, level) for level, _ in islice(levels_of(value), 1, None))
+
+
 def _layout(values: list[Any], above: frozenset[int]) -> Layout:
     classes = set(map(type, values)) - SCALARS
     if any(map(issubclass, classes, repeat(RootModel))):
@@ -107,9 +112,9 @@ def _layout(values: list[Any], above: frozenset[int]) -> Layout:
     for label in sorted(set(label_by_class.values()) - {""}):
         group = list(compress(values, map(label.__eq__, labels)))
         ids, own = frozenset(map(address, filter(None, group) if label == ITEMS else group)), set(map(type, group))
-        if not above.isdisjoint(ids):
+        if not above.isdisjoint(ids) and any(_contains_itself(one) for one in group if address(one) in above):
             layout |= {} if label == ITEMS else {label: {}}
-            continue  # it may contain itself, in a field that is not written
+            continue  # the cycle is in a field that is not written
         if label != ITEMS:
             layout[label] = {}
             for name in sorted(set(flat(filter(None, map(declared_fields, own))))):
