@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import pytest
-from pydantic import BaseModel, InstanceOf
+from pydantic import BaseModel, BeforeValidator, InstanceOf, PlainSerializer
 
 from osprotocol import ApprovalConfig, testing, workflow
 from osprotocol._definition.parameters import Parameters
@@ -42,6 +42,20 @@ async def listed(ctx, ids: list[int]) -> list[int]:
 def test_members_that_cannot_be_compared_have_an_order():
     members = [2, 10.5, "a", (1, "a"), ("a", 1), date(2020, 1, 1), frozenset({8, 1}), None, Pair(frozenset({3}))]
     assert in_order(set(members)) == members
+
+
+def test_a_validator_may_add_to_a_set_that_becomes_a_list():
+    def with_zero(ids):
+        if isinstance(ids, set):
+            ids.add(0)
+        return list(ids)
+
+    assert Codec(Annotated[list[int], BeforeValidator(with_zero)], "value").dump({8, 1})[1] == [0, 1, 8]
+
+
+def test_a_serializer_may_make_another_set_of_the_same_class():
+    kind = Annotated[set[int], PlainSerializer(lambda ids: list(type(ids)(ids)))]
+    assert Codec(kind, "input", is_input=True).dump({8, 1})[0] == b"[1,8]"
 
 
 def test_a_key_is_printed_with_its_sets_in_order():
