@@ -31,7 +31,7 @@ from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
-from osprotocol._values.serialization.provenance import Provenance, layout_of
+from osprotocol._values.serialization.provenance import Provenance, census, layout_of
 from osprotocol._values.serialization.restoration import FROM_TEXT, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.serialization.substitution import DICTS, replace_parts, with_dict_classes, with_plain_times
@@ -201,7 +201,7 @@ class Codec(Generic[T]):
                 value = from_json(data)
             except ValueError as error:
                 raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
-        elif notes and PROVENANCE in notes and self.prepare().members.rivals:
+        elif notes and PROVENANCE in notes and ((members := self.prepare().members).rivals or members.lookalikes):
             value = self._restoring(self.read_members, data, notes)[0]
         else:
             compiled = self._compiled or self.prepare()
@@ -213,10 +213,14 @@ class Codec(Generic[T]):
 
     def read_members(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
         """As `CompiledType.read`, for a value with a provenance."""
+        compiled, written = self.prepare(), Provenance(*notes[PROVENANCE])
         try:
-            return self.prepare().read(data, Provenance(*notes[PROVENANCE]), is_exact="exact" in notes)
+            value, is_tagged = compiled.read(data, written, is_exact="exact" in notes)
         except ValidationError as error:
             raise InvalidValueError(self.what, problems_of(error)) from None
+        if written.count_by_class and compiled.members.lookalikes:
+            compiled.members.reject_guess(self.what, written.count_by_class, value)
+        return value, is_tagged
 
     def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
         try:
@@ -282,6 +286,8 @@ class Codec(Generic[T]):
         may_list = classes & SETS and self.prepare().may_list_sets
         given = with_sorted_sets(value, in_records=False) if may_list else value
         valid = self._validate_lazy(given, within) if has_lazy else self.validate(given)
+        if not is_plain and self._compiled and self._compiled.members.lookalikes:  # validation rebuilds named tuples
+            self._compiled.members.reject_guess(self.what, census(value), valid)
         if may_list:  # a validator may have passed one on
             valid = replace_parts(valid, is_stand_in, lambda part, path: part.copy(), self.what)
         return valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value), classes
@@ -360,6 +366,8 @@ class Codec(Generic[T]):
             self._check_undeclared(value, "$", 0)
         trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
         notes: Notes = self._restoring(trip.compare, value, back)
+        if compiled and (trip.losses or trip.problems):
+            compiled.members.reject_guess(self.what, census(value), back)
         if trip.changes and not trip.problems and self.write(back, way) != data:
             trip.problems.append((trip.changes[0].path, "changes when it is stored as JSON"))
         if trip.problems:

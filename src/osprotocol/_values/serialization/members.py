@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import permutations
 from typing import Any, Final, NamedTuple, TypeAlias
 from zlib import crc32
 
 from pydantic_core import core_schema, to_json
 
 from osprotocol._values.serialization.core_schemas import INNER, Node, is_node, nodes_in, paths_for, wrapped
-from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Provenance, name_of
+from osprotocol._values.serialization.provenance import ITEMS, KEYS, ORDER, Provenance, census, name_of
+from osprotocol.errors import InvalidValueError
 
 _Place: TypeAlias = tuple[Any, list[Node]]
 """A part of JSON data, and the schemas that may read it."""
@@ -36,6 +38,7 @@ class Members:
         keys_by_class: the keys in JSON that the classes of each name read.
         irregular: the classes whose JSON may have other keys than one for each field.
         rivals: the classes that have an alternative in a union.
+        lookalikes: the pairs of classes in a union that no `TAG` tells apart.
         checksum: changes with the names of classes, fields and rivals.
     """
 
@@ -47,24 +50,38 @@ class Members:
         for cls, fields in self.fields_by_class.items():
             self.keys_by_class.setdefault(name_of(cls), []).extend(key for one in fields.values() for key in one.keys)
         self.irregular = sorted({_name(one) for one in nodes if _name(one) and _is_irregular(one)})
-        unions = [one for one in nodes if one.get("type") == "union"]
-        self.rivals = sorted({name for one in unions for name in self._rivals([one], set())} - {""})
+        unions = [group for one in nodes if one.get("type") == "union" for group in self._alternatives([one], set())]
+        contested = (group for group in unions if sum(map(_is_object, group)) > 1)
+        self.rivals = sorted({_name(one) for group in contested for one in group} - {""})
+        pairs = (pair for group in unions for pair in permutations(filter(_class, group), 2))
+        self.lookalikes = [tuple(map(_class, pair)) for pair in pairs if len({*map(_name, pair)} - {""}) <= 1]
         self.checksum = f"{crc32(to_json([sorted(self.keys_by_class.items()), self.rivals])):x}"
 
-    def _choices(self, nodes: Iterable[Node]) -> Iterator[Node]:
+    def _choices(self, nodes: Iterable[Node], with_roots: bool = False) -> Iterator[Node]:
         """The schemas behind unions, references, defaults and validators."""
         for node in nodes:
             inner = [node.get(key) for key in ("schema", "choices", "lax_schema", "json_schema")]
             if "schema_ref" in node:
                 inner = [self._by_ref[node["schema_ref"]]]
-            yield from self._choices(nodes_in(inner)) if any(inner) and not _name(node) else (node,)
+            yield from self._choices(nodes_in(inner), with_roots) if any(inner) and not _name(node) else (node,)
+            yield from (node,) if node.get("root_model") and with_roots else ()
 
-    def _rivals(self, nodes: Iterable[Node], seen: set[int]) -> Iterator[str]:
-        choices = [one for one in self._choices(nodes) if id(one) not in seen]
-        if sum(one["type"] in _OBJECTS for one in choices) > 1:
-            yield from map(_name, choices)
+    def _alternatives(self, nodes: Iterable[Node], seen: set[int]) -> Iterator[list[Node]]:
+        choices = [one for one in self._choices(nodes, with_roots=True) if id(one) not in seen]
+        yield choices
         for key in ("items_schema", "values_schema") if len(choices) > 1 else ():  # as in list[A] | list[B]
-            yield from self._rivals(nodes_in([one.get(key) for one in choices]), seen | set(map(id, choices)))
+            yield from self._alternatives(nodes_in([one.get(key) for one in choices]), seen | set(map(id, choices)))
+
+    def reject_guess(self, what: str, written: Mapping[str, int], value: Any) -> None:
+        """Raise `InvalidValueError` if a value has fewer of a member than a `census` says, and more of a lookalike."""
+        (gains := census(value)).subtract(written)
+        for pair in self.lookalikes:
+            is_namesake = name_of(pair[0]) == name_of(pair[1])
+            old, new = (f"{cls.__module__}:" * is_namesake + name_of(cls) for cls in pair)
+            lost, won = (sum(gains[key] for key in gains if one in (key, key.partition(":")[2])) for one in (old, new))
+            if lost < 0 < won:
+                advice = "use models or dataclasses with different names in the union"
+                raise InvalidValueError(what, (("$", f"{old} would come back as {new}; {advice}"),))
 
     def tag(self, data: Any, written: Provenance) -> list[str]:
         """Name their classes in the objects of JSON data, for `with_tags`. Returns those that a union would guess."""
@@ -126,7 +143,7 @@ def with_tags(part: Any) -> Any:
     if not isinstance(part, dict):
         return type(part)(map(with_tags, part)) if isinstance(part, list | tuple) else part
     node = part | {key: with_tags(part[key]) for key in part if key in _READ or not is_node(part)}
-    if node.get("type") not in _OBJECTS or node.get("root_model"):
+    if not _is_object(node):
         return node
     name = _name(node)
 
@@ -138,6 +155,14 @@ def with_tags(part: Any) -> Any:
     return wrapped(
         node, lambda own: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(own))
     )
+
+
+def _is_object(node: Node) -> bool:
+    return node.get("type") in _OBJECTS and not node.get("root_model")
+
+
+def _class(node: Node) -> Any:
+    return node.get("function" if node["type"] == "call" else "cls")
 
 
 def _name(node: Node) -> str:

@@ -10,8 +10,10 @@ A *layout* says where records are. It describes a column of values, so a long li
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from enum import Enum
 from functools import lru_cache
 from itertools import compress, islice, repeat
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -40,6 +42,7 @@ class Provenance(NamedTuple):
         is_needed: without the layout, that type would read another class.
         keys_by_class: the keys that a class read, where the JSON may have others.
         bases_by_class: those of a sender's classes, nearest first.
+        count_by_class: the `census` of a sender's value.
     """
 
     layout: Mapping[str, Any] = {}
@@ -48,10 +51,12 @@ class Provenance(NamedTuple):
     is_needed: bool = False
     keys_by_class: Mapping[str, Sequence[str]] = {}
     bases_by_class: Mapping[str, Sequence[str]] = {}
+    count_by_class: Mapping[str, int] = {}
 
     def as_notes(self) -> Notes:
         """The notes that store it; empty for a value without records."""
-        return {PROVENANCE: self[: max(compress(range(len(self)), self)) + 1]} if self.layout else {}
+        has_classes = self.layout or self.count_by_class
+        return {PROVENANCE: self[: max(compress(range(len(self)), self)) + 1]} if has_classes else {}
 
 
 def provenance_of(text: str | bytes) -> Provenance:
@@ -79,6 +84,16 @@ def name_of(cls: type) -> str:
 def declared_fields(cls: type) -> Mapping[str, Any] | None:
     """The fields of a model or a dataclass; None for any other class."""
     return getattr(cls, "__pydantic_fields__", getattr(cls, "__dataclass_fields__", None))
+
+
+def census(value: Any) -> Counter[str]:
+    """How many records, named tuples and plain enum members a value has, by ``module:name`` of their classes."""
+    found = Counter[str]()
+    for cls, count in Counter(map(type, flat(level for level, _ in levels_of(value)))).items():
+        is_plain_enum = issubclass(cls, Enum) and not issubclass(cls, str | int)  # others equal their lookalikes
+        if is_plain_enum or hasattr(cls, "_fields") or kind_of_class(cls) == "record":
+            found[f"{cls.__module__}:{name_of(cls)}"] += count
+    return found
 
 
 def layout_of(value: Any) -> Layout:

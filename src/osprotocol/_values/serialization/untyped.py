@@ -31,7 +31,7 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_of_masks, schema_with_secrets
 from osprotocol._values.serialization.losses import warn_of_losses
-from osprotocol._values.serialization.provenance import Provenance, declared_fields, layout_of, name_of
+from osprotocol._values.serialization.provenance import Provenance, census, declared_fields, layout_of, name_of
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
@@ -89,7 +89,8 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
 
 def _provenance(value: Any, classes: set[type]) -> Provenance:
     bases = {name_of(cls): [name_of(one) for one in cls.__mro__[1:] if declared_fields(one)] for cls in classes}
-    return Provenance(layout_of(value), bases_by_class={name: bases[name] for name in sorted(bases) if bases[name]})
+    bases = {name: bases[name] for name in sorted(bases) if bases[name]}
+    return Provenance(layout_of(value), bases_by_class=bases, count_by_class=dict(sorted(census(value).items())))
 
 
 def dump_undeclared(value: Any, what: str, role: Literal["reply", "shown"]) -> str:
