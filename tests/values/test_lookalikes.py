@@ -62,3 +62,9 @@ def test_a_validator_may_turn_one_model_into_another():
 def test_a_serializer_that_sorts_a_result_does_not_swap_its_classes():
     with pytest.raises(InvalidValueError, match="Debit would come back as Credit"):
         received(Sorted, [Debit(cents=2), Credit(cents=1)], "typed")
+
+
+def test_a_serializer_that_sorts_an_answer_does_not_swap_its_classes():
+    ledger = create_model("Ledger", entries=Sorted)
+    with pytest.raises(InvalidValueError, match="may swap the classes"):
+        received(ledger, ledger(entries=[Debit(cents=2), Credit(cents=1)]), "answer")

@@ -170,9 +170,10 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own
     try:
         compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
         if compiled.members.rivals:
-            back = compiled.read(data, Provenance(layout_of(writable)), is_exact=is_exact)[0]
+            back, is_tagged = compiled.read(data, written := Provenance(layout_of(writable)), is_exact=is_exact)
+            may_swap = is_tagged and compiled.has_serializers and compiled.is_rearranged(writable, data, written)
         else:
-            back = (compiled.exact if is_exact else compiled.usual).validate_json(data)
+            back, may_swap = (compiled.exact if is_exact else compiled.usual).validate_json(data), False
         back = restore(back, _notes(writable, own))
         if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
             back = replace_parts(back, lambda cls: cls is dict, _as_document, role)
@@ -183,6 +184,9 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own
             own[id(writable)] = trip.compare(value, back) or own.get(id(writable), {})
     except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
         return None
+    if may_swap and trip.changes and role != "editable":
+        problem = f"a serializer of {cls.__name__} may swap the classes in a union; change the value in a validator"
+        raise InvalidValueError(role, (("$", problem),))
     return trip
 
 
