@@ -109,7 +109,7 @@ class ReplayCheck(Attempt):
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         how = "it returned" if error is None else f"it raised {summary_of(error)}"
-        if self.cancellation.is_delivered or self.stop_if_unclaimed(how):
+        if self.cancellation.is_delivered or self.stop_if_unclaimed(how) or (error and self.stop_before_failure()):
             return
         if error is not None and not causes_of(error):
             # Not for a failure in the journal: such a run fails with the old code as well.

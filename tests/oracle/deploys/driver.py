@@ -20,6 +20,7 @@ from unittest import mock
 from osprotocol import Cancel, Execution, current_step, step, task, workflow
 from osprotocol._foundation.ids import Ids
 from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.hosting import hosted as hosting
 from osprotocol._runtime.rehearsal import Rehearsal
 from osprotocol._sqlite.replay_check import ReplayResult, check_replays
@@ -151,7 +152,10 @@ class _Worker(Process):
 
 def _is_guessing() -> bool:
     attempt = executing_attempt.get()
-    return isinstance(attempt, Rehearsal) and bool(attempt.differences or attempt.assumed)
+    if not isinstance(attempt, Rehearsal):
+        return False
+    is_of_failed_attempt = any(one.claim.phase is Phase.LOADING for one in attempt.worker.attempts.values())
+    return bool(attempt.differences or attempt.assumed or is_of_failed_attempt)
 
 
 async def _sleep_until(clock: ManualClock, at_ms: int) -> None:

@@ -71,8 +71,8 @@ class Story:
             return False
         if self.edit.kind == "change an argument" and "outage" in kinds_in(self.old):
             return False  # past the failure, a retry rightly takes other arguments for another call
-        if self._hides_a_killed_step:
-            return False  # a documented limit: no record shows which way the run went, so the patch is false
+        if self._hides_a_killed_step or self._has_late_patch_that_a_failure_skipped:
+            return False  # documented limits: no record shows which way the run went, so the patch is false
         has_run = self.deploy_ms < math.inf or self.undisturbed.status == "failed"
         return has_run and (self.edit.kind == "none" or len(set(self.sources)) == 2)
 
@@ -114,6 +114,16 @@ class Story:
         new = _plain(self.new, is_down=True, cancel_ms=self.cancel_ms)
         patches = [node.number for node, _ in walk(self.new) if node.kind == "patched"]
         return any(began in running for number in patches for began, _ in new.spans[number])
+
+    @property
+    def _has_late_patch_that_a_failure_skipped(self) -> bool:
+        """Whether only the retry reaches a late patch, while steps of the failed run are left over."""
+        failed = self.undisturbed
+        has_leftovers = any(failed.failed_ms <= one.at_ms < self.deploy_ms for one in failed.effects)
+        if self.edit.kind not in LATE or not has_leftovers:
+            return False
+        spans = _plain(self.old, is_down=False, cancel_ms=None).spans[self.edit.target]
+        return len(spans) > len(failed.spans[self.edit.target])
 
     def smaller(self) -> Iterator[Story]:
         """Stories that lack one thing of this one."""

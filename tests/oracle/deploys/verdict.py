@@ -218,7 +218,7 @@ def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
     if outcome.checked is None:
         return
     problems = [result.problem for result in outcome.checked if result.problem]
-    problems += ["It stops if its worker is dead" for result in outcome.checked if result.stops_if_killed]
+    is_warned = outcome.doubts_a_kill and any(result.stops_if_killed for result in outcome.checked)
     stops = outcome.status == "attention" and outcome.stopped_run in {result.run_id for result in outcome.checked}
     # The check cannot know that a person will reject the open approval, which an input then no longer replaces.
     is_rejected_since = any(result.replaces_request for result in outcome.checked) and any(
@@ -231,5 +231,5 @@ def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
     is_unforeseeable = is_rejected_since or (is_past_failure and _is_about_a_rename(outcome.payload))
     if problems and not stops and not outcome.is_check_outdated:
         yield Fault("check stops, worker continues", problems[0])
-    elif stops and outcome.reason == "mismatch" and not problems and not is_unforeseeable:
+    elif stops and outcome.reason == "mismatch" and not (problems or is_warned or is_unforeseeable):
         yield Fault("check continues, worker stops", outcome.text)

@@ -92,7 +92,7 @@ async def test_a_renamed_step_gets_the_key_once_it_is_accepted(app, kill):
 
 
 @BOTH
-@pytest.mark.parametrize("code", [f"ctx.uuid()\n{CHARGE}", "await ctx.gather(ctx.step(charge))"])
+@pytest.mark.parametrize("code", [f"ctx.uuid()\n{CHARGE}", "await ctx.gather(ctx.step(charge))", "raise KeyError"])
 async def test_a_run_that_stopped_continues_with_the_old_code(app, kill, code):
     await interrupt(app, CHARGE)
     await app.deploy(code, kill=kill)
@@ -208,7 +208,8 @@ async def test_a_retry_asks_before_it_executes_the_step_with_other_arguments(app
 
 async def test_a_retry_remembers_the_kill(app):
     await interrupt(app, CHARGE)
-    await app.deploy("raise KeyError", kill=True)
+    await app.deploy(INSERTED, kill=True)
+    await app.runs[0].cancel(graceful=False)
     await app.deploy(PATCHED)
     await app.retry()
     assert has_kept_its_key(app)

@@ -77,6 +77,8 @@ class Completer:
             return
         elif isinstance(error, ApprovalRejectedError):
             command = c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
+        elif attempt.replay.crashes and attempt.stop_before_failure():
+            return
         elif isinstance(error, Exception):
             command = await self._failure(attempt, error)
         else:

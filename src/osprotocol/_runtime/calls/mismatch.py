@@ -129,14 +129,14 @@ def is_still_called(recorded: Recorded, asked: OperationCall, caller: Caller) ->
     return recorded.description != asked.description and caller.may_call(recorded, asked)
 
 
-def after_crash(position: str, asked: OperationCall, caller: Caller) -> Difference:
+def after_crash(position: str, asked: str, caller: Caller) -> Difference:
     """Describe the first call of changed code where a dead worker may have begun a step."""
     text = (
         f"At position {position}, a worker with other code was lost while it may have been executing a step. "
-        f"The code now has {asked.description} there, so that step could run again with another idempotency key"
+        f"The code now has {asked} there, so that step could run again with another idempotency key"
     )
     accept = CRASH, caller.workflow._edition
-    return Difference(position, "a step that may have begun", asked.description, text, {"interrupted": True}, accept)
+    return Difference(position, "a step that may have begun", asked, text, {"interrupted": True}, accept)
 
 
 def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callable[[str], str]) -> bool:

@@ -18,7 +18,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.call_sites import Call, location_of
-from osprotocol._runtime.calls.compare import Difference, Matcher
+from osprotocol._runtime.calls.compare import Difference, Matcher, after_crash
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records
 from osprotocol._runtime.core.agenda import Agenda
@@ -387,6 +387,17 @@ class Attempt:
         workflow = self.claim.workflow
         found = [one for one in self.replay.crashes if {workflow.code, workflow._edition}.isdisjoint(one.editions)]
         return [] if not found or workflow._is_task or self.replay.has_passed(position) else found
+
+    def stop_if_crashed(self, position: str, asked: str) -> bool:
+        """Stop the run if no patch guards a position against such a crash, and return whether it has."""
+        if is_in_doubt := not all(one.is_patched(position) for one in self.crashes_at(position)):
+            self.stop_for_mismatch(after_crash(position, asked, self.caller))
+        return is_in_doubt
+
+    def stop_before_failure(self) -> bool:
+        """Likewise before the run fails: its retry may take another path, and give that step another key."""
+        root = self.scheduler.root
+        return root is not None and self.stop_if_crashed(str(root.count + 1), "an exception")
 
     def stop_if_unclaimed(self, how: str) -> bool:
         """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, NoReturn, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.positions import host_of
-from osprotocol._runtime.calls.compare import Conflict, Difference, after_crash, difference_of, misfit
+from osprotocol._runtime.calls.compare import Conflict, difference_of, misfit
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
@@ -35,8 +35,8 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     """
     matcher, replay = attempt.matcher, attempt.replay
     loose, found = matcher.loose, matcher.compare(position, call)
-    if found is None and replay.crashes and not all(one.is_patched(position) for one in attempt.crashes_at(position)):
-        _stop(attempt, after_crash(position, call, attempt.caller))
+    if found is None and replay.crashes and attempt.stop_if_crashed(position, call.description):
+        raise Unwind
     if matcher.loose > loose and attempt.may_have_late_patch():  # the other path may fit exactly
         found = Conflict(replay.recorded[position], None, may_replace=True)
     if not isinstance(found, Conflict):
@@ -50,14 +50,10 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
         return None
     difference = difference_of(found, call, attempt.caller, partial(fetch_now, attempt))
     if not attempt.passes_over(difference):
-        _stop(attempt, difference)
+        attempt.stop_for_mismatch(difference)
+        raise Unwind
     attempt.journal.record(c.Entry(ACCEPTED, position, call.name, call.digest))
     return matcher.lend(recorded)
-
-
-def _stop(attempt: Attempt, difference: Difference) -> NoReturn:
-    attempt.stop_for_mismatch(difference)
-    raise Unwind
 
 
 def load(

@@ -37,7 +37,7 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         case "run.failed" if data["type"] not in _EXPECTED_ERRORS:
             return f"{run} failed with {data['type']}, which its code does not raise: {data['message']}"
         case "run.mismatched" if data["recorded"] == "a step that may have begun":
-            if run.workflow in TASKS or run.lost_codes <= {run.code}:
+            if run.workflow in TASKS or all(one.lost_codes <= {run.code} for one in run.lineage):
                 return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
         case "run.mismatched" if data["key"] != "1":  # releases differ only in their first step
             return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
