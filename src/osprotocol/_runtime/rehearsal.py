@@ -139,10 +139,11 @@ class Rehearsal(ReplayCheck):
 
     @property
     def distance(self) -> tuple[bool, int]:
-        """Whether the run would stop, and how many records the code does not claim as they are."""
+        """Whether code and records differ, and how many records the code does not claim as they are."""
         replay = self.replay
         left = len(replay.order) - replay.cursor + len(replay.unclaimed) + len(self.matcher.replaced)
-        return bool(self.differences), left + len(self.differences) + self.matcher.loose
+        differences = sum("interrupted" not in one.values for one in self.differences)  # a crash proves no patch
+        return differences > 0, left + differences + self.matcher.loose
 
 
 async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> Rehearsal:
@@ -151,7 +152,7 @@ async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, 
     seen: set[Hashable] = set()
     tried: set[frozenset[str]] = set()
     untried: dict[frozenset[str], tuple[tuple[bool, int], int]] = {}
-    while (best.differences or best.matcher.replaced or best.matcher.loose) and len(tried) < _PASSES:
+    while any(best.distance) and len(tried) < _PASSES:
         # Only a patch that has changed something, and for no worse, is combined with others.
         outcome = last.distance, tuple((one.text, one.accept) for one in last.differences), *last.matcher.new_calls
         is_promising = last.distance <= best.distance and outcome not in seen

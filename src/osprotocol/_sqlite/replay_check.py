@@ -40,7 +40,7 @@ class ReplayResult:
         difference: where code and journal disagree, if that is the problem.
         replaces_request: it would withdraw an open request and open a different one.
         differences: one for each edit that it meets, also behind the first.
-        stops_if_killed: it is executing, and may stop if its worker is dead, which a copy does not show.
+        stops_if_killed: it was executing, and may stop if its worker is dead, which a copy does not show.
     """
 
     run_id: str
@@ -93,14 +93,13 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
-        run = await rehearse(worker, workflow, state, events)
-        stops_if_killed = False
+        run = killed = await rehearse(worker, workflow, state, events)
         if state.executing and run.problem is None:
             death = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
             killed = await rehearse(worker, workflow, state, [*events, death])
-            # A rehearsal does not get past a wait whose end the journal lacks.
-            is_unseen = any(one.ended and workflow._edition not in one.editions for one in killed.replay.crashes)
-            stops_if_killed = is_unseen or bool(killed.differences)
+    # A rehearsal does not get past a wait whose end the journal lacks.
+    is_unseen = any(one.ended and workflow._edition not in one.editions for one in killed.replay.crashes)
+    stops_if_killed = run.problem is None and (is_unseen or bool(killed.differences))
     asks_anew = any(run.replay.recorded[position].kind == "request" for position in run.matcher.replaced)
     edits = tuple({one.edit or one.remedy: one for one in run.differences}.values())
     return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits, stops_if_killed)

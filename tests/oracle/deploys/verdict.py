@@ -229,7 +229,11 @@ def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
         one.at_ms >= outcome.retried_ms and one.label not in outcome.seen_before_retry for one in outcome.world.effects
     )
     is_unforeseeable = is_rejected_since or (is_past_failure and _is_about_a_rename(outcome.payload))
-    if problems and not stops and not outcome.is_check_outdated:
+    # After a kill, a cancel can reach hosted code before it makes the call that is in doubt.
+    is_overtaken = outcome.status == "cancelled" and all(
+        one.difference and one.difference.values.get("interrupted") for one in outcome.checked if one.problem
+    )
+    if problems and not stops and not (outcome.is_check_outdated or is_overtaken):
         yield Fault("check stops, worker continues", problems[0])
     elif stops and outcome.reason == "mismatch" and not (problems or is_warned or is_unforeseeable):
         yield Fault("check continues, worker stops", outcome.text)

@@ -219,3 +219,11 @@ async def test_unchanged_code_that_passes_other_arguments_gets_a_warning(app):
     await interrupt(app, VARYING)
     await app.deploy(VARYING)
     assert any("not deterministic" in line.message for line in await app.runs[0].read_logs())
+
+
+async def test_the_doubt_after_a_kill_makes_no_patch_true(app):
+    moved = "if {}ctx.patched('moved'):\n    await ctx.step(screen)\n"
+    await interrupt(app, INSERTED)
+    await app.deploy(moved.format("") + moved.format("not ") + f"{CHARGE}\nreturn ctx.patched('moved')", kill=True)
+    await app.answer("accept")
+    assert await app.runs[0].result is False

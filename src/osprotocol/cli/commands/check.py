@@ -97,7 +97,7 @@ def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None
     line = f"{clean(name)}: {len(runs) - len(stopped)} of {len(runs)} runs would continue"
     write(line + (f", {replacing} of them after a new question" if replacing else ""))
     if at_risk:
-        write(f"  {len(at_risk)} of them are executing, and may stop if their worker is killed or already dead")
+        write(f"  {len(at_risk)} of them were executing, and may stop if their worker is killed or already dead")
     by_problem: dict[str, list[str]] = defaultdict(list)
     for one in stopped:
         by_problem[one.problem or ""].append(one.run_id)
