@@ -390,8 +390,11 @@ class Attempt:
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
         """Stop the run if no patch guards a position against such a crash, and return whether it has."""
-        if is_in_doubt := not all(one.is_patched(position) for one in self.crashes_at(position)):
+        crashes = [one for one in self.crashes_at(position) if not one.is_patched(position)]
+        if is_in_doubt := not all(one.is_old for one in crashes):
             self.stop_for_mismatch(after_crash(position, asked, self.caller))
+        elif crashes:
+            self.claim.warn_once(after_crash(position, asked, self.caller).text)
         return is_in_doubt
 
     def stop_before_failure(self) -> bool:

@@ -9,8 +9,8 @@ from typing import Any, TypeVar, cast
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
-from osprotocol._lifecycle.positions import host_of
-from osprotocol._runtime.calls.compare import Conflict, difference_of, misfit
+from osprotocol._lifecycle.positions import group_of, host_of
+from osprotocol._runtime.calls.compare import Conflict, difference_of, is_edit_of, misfit
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
@@ -35,7 +35,8 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     """
     matcher, replay = attempt.matcher, attempt.replay
     loose, found = matcher.loose, matcher.compare(position, call)
-    if found is None and replay.crashes and attempt.stop_if_crashed(position, call.description):
+    is_in_doubt = found is None and replay.crashes and not _may_be_renumbered(attempt, position, call)
+    if is_in_doubt and attempt.stop_if_crashed(position, call.description):
         raise Unwind
     if matcher.loose > loose and attempt.may_have_late_patch():  # the other path may fit exactly
         found = Conflict(replay.recorded[position], None, may_replace=True)
@@ -54,6 +55,12 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
         raise Unwind
     attempt.journal.record(c.Entry(ACCEPTED, position, call.name, call.digest))
     return matcher.lend(recorded)
+
+
+def _may_be_renumbered(attempt: Attempt, position: str, call: OperationCall) -> bool:
+    """Return whether a hosted call is the edit of an open operation, whose record it has yet to get."""
+    beside = (one for at, one in attempt.replay.unclaimed.items() if group_of(at) == group_of(position))
+    return bool(host_of(position)) and any(is_edit_of(call, one) for one in beside)
 
 
 def load(
