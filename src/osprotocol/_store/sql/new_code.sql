@@ -18,8 +18,8 @@ WITH RECURSIVE names (head, number) AS (
     WHERE topic > head || '#' AND /* indexed */ (topic IS NOT NULL) AND status = 'open' ORDER BY topic LIMIT 1
   ), number + 1 FROM names WHERE head IS NOT NULL AND number < 100
 )
-SELECT run FROM names CROSS JOIN requests
-WHERE topic = nullif(head || ?1 || ']', ?2) AND /* indexed */ (topic IS NOT NULL) AND status = 'open'
+SELECT run FROM requests WHERE topic /* probed */ IN (SELECT nullif(head || ?1 || ']', ?2) FROM names)
+AND /* indexed */ (topic IS NOT NULL) AND status = 'open'
 UNION SELECT key FROM runs WHERE id = replace(?1, '"', '');
 
 -- A page of the unfinished runs, and for each whether it may be parked with an unread message.
