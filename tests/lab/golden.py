@@ -13,6 +13,7 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -23,6 +24,7 @@ from osprotocol import Execution
 from osprotocol._engine.worker import crash_recovery
 from osprotocol._foundation.ids import Ids
 from osprotocol.errors import OSProtocolError, RunCancelledError, RunFailedError
+from osprotocol.workflow import known_workflows
 from tests.crash.checks import problems
 from tests.crash.clock import ManualClock
 from tests.crash.life import Died, Life
@@ -39,6 +41,10 @@ _ROUNDS = 200
 _DONE = """
 SELECT r.id || ':' || j.position FROM journal j JOIN runs r ON r.key = j.run
 WHERE j.type IN ('step.completed', 'step.failed') AND j.name <> 'golden.unsure'
+"""
+_CODES = """
+SELECT DISTINCT r.workflow, j.value ->> 'code' FROM journal j JOIN runs r ON r.key = j.run
+WHERE j.type = 'run.claimed' AND j.value ->> 'code' IS NOT NULL
 """
 
 # ---------------------------------------------------------------------- keeping
@@ -137,14 +143,15 @@ class Replaying:
         self.clock = ManualClock(now)
         self.linger_ms = linger_ms
         self.dies_at = dies_at
-        self.done = self._done()
+        self.done = {str(key) for (key,) in self.rows(_DONE)}
         self.died = False
         flows.world = flows.World()
 
-    def _done(self) -> set[str]:
+    def rows(self, query: str) -> list[Any]:
+        """The rows of a query on its database."""
         connection = apsw.Connection(str(self.path), flags=apsw.SQLITE_OPEN_READONLY)
         try:
-            return {str(row[0]) for row in connection.execute(_DONE)}
+            return connection.execute(query).fetchall()
         finally:
             connection.close()
 
@@ -221,7 +228,11 @@ def case(number: int, tally: Tally) -> None:
     linger_ms, dies_at = (0, 600_000)[turn % 2], turn // 2
     with folder_in_memory() as folder, mock.patch.object(crash_recovery, "_PROBATION_S", 0.0):
         replaying = Replaying(version, stage, folder / "runs.db", linger_ms, dies_at)
-        asyncio.run(replaying.replay())
+        with ExitStack() as unchanged:
+            # Changed code asks after a kill. The workflows never change, but their digest covers the harness.
+            for name, code in () if stage.closes else replaying.rows(_CODES):
+                unchanged.enter_context(mock.patch.multiple(known_workflows()[name], code=code, _edition=code))
+            asyncio.run(replaying.replay())
     tally.count("journals replayed")
     tally.count("steps that the journals held", len(replaying.done))
     tally.count("steps done after that", Counter(flows.world.begun).total())

@@ -53,13 +53,11 @@ class Crash(NamedTuple):
         editions: the code of that claim, and what a person has accepted in its place.
         ended: the waits that had ended by then. A step does not wait for the record of that.
         patched: the positions from which a patch has kept the run on its old code since.
-        is_old: a release up to 0.3.0 had the claim. Its runs have to finish after an upgrade, so nobody is asked.
     """
 
     editions: list[str | None]
     ended: frozenset[str]
     patched: set[str]
-    is_old: bool = False
 
     def is_patched(self, position: str) -> bool:
         """Return whether a patch has kept the code at a position as it was."""
@@ -80,4 +78,4 @@ def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> It
     empty = c.Entry(STEPS_RUNNING, value='{"steps":[]}')
     if calls := [RunningCall(one.position, one.name, one.marked_digest, one.key, one.edition) for one in interrupted]:
         yield empty._replace(digest=digest_for(calls))
-    yield from (empty._replace(name=one.editions[-1]) for one in crashes if not one.is_old)
+    yield from (empty._replace(name=one.editions[-1]) for one in crashes)

@@ -92,8 +92,12 @@ class Caller:
         return self._scope or Scope(self.workflow.function)
 
     def has_written(self, recorded: Recorded) -> bool:
-        """Return whether this very code has begun an operation. With a `version`, the source has to be the same too."""
-        return recorded.edition in (self.workflow.code, self.workflow._edition)
+        """Return whether this very code has begun an operation."""
+        return self.is_edition(recorded.edition)
+
+    def is_edition(self, edition: str | None) -> bool:
+        """Return whether this is that code. With a `version`, the source has to be the same too, if it was recorded."""
+        return edition in (self.workflow.code, self.workflow._edition)
 
     def may_call(self, recorded: Recorded, besides: OperationCall) -> bool:
         """Return whether the code still refers to the operation of a record, other than inside a new step."""

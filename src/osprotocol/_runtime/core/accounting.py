@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, host_of, is_past
 from osprotocol._runtime.calls.compare import Difference
+from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.scheduler import Scheduler
@@ -21,18 +22,19 @@ from osprotocol._runtime.signals import Unwind
 _UNREAD = "osprotocol unread"
 
 
-def open_records(replay: Replay, code: str, edition: str) -> dict[str, Recorded]:
+def open_records(caller: Caller) -> dict[str, Recorded]:
     """Return the operations that have begun and whose outcome the code has not received, by position.
 
     Those that the journal itself has left behind do not count: the losers of races, and what a release passed over.
-    Nor do those that a failure interrupted, if the `code` is the same: its next attempt may take another path.
+    Nor do those that a failure interrupted, if the code is the same: its next attempt may take another path.
     Likewise, a step that a stop interrupted counts only after an edit.
     """
+    replay, code = caller.replay, caller.workflow.code
     found = {
         at: one
         for at, one in replay.recorded.items()
         if one.completed is None and (one.last.number > replay.retry_event or one.code != code)
-        if at not in replay.interrupted or one.edition not in (code, edition)
+        if at not in replay.interrupted or not caller.has_written(one)
     }
     if not found or next(iter(found)) == next(reversed(replay.recorded)):
         return found

@@ -156,9 +156,9 @@ class Attempt:
         """Start the workflow's code."""
         replay, workflow = self.replay, self.claim.workflow
         if replay.interrupted and not workflow._is_task:
-            replay.admit_interrupted((workflow.code, workflow._edition))
+            replay.admit_interrupted(self.caller.has_written)
         if replay.recorded:
-            replay.expect(open_records(replay, workflow.code, workflow._edition))
+            replay.expect(open_records(self.caller))
         self.spawn(code, "", None, None)
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
@@ -382,19 +382,20 @@ class Attempt:
         rules = (decode(one.value).get("edit") for one in accepts if one.digest == self.claim.workflow._edition)
         return edit is not None and any(one[:2] == [*edit[:2]] and edit.names <= {*one[2:]} for one in rules if one)
 
+    @property
+    def crashes(self) -> list[Crash]:
+        """The crashes of other code than this. A task has one step, whose key is never in doubt."""
+        crashes = () if self.claim.workflow._is_task else self.replay.crashes
+        return [one for one in crashes if not any(map(self.caller.is_edition, one.editions))]
+
     def crashes_at(self, position: str) -> list[Crash]:
         """Return the crashes in which other code may have begun a step at a position, and left no record."""
-        workflow = self.claim.workflow
-        found = [one for one in self.replay.crashes if {workflow.code, workflow._edition}.isdisjoint(one.editions)]
-        return [] if not found or workflow._is_task or self.replay.has_passed(position) else found
+        return found if (found := self.crashes) and not self.replay.has_passed(position) else []
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
         """Stop the run if no patch guards a position against such a crash, and return whether it has."""
-        crashes = [one for one in self.crashes_at(position) if not one.is_patched(position)]
-        if is_in_doubt := not all(one.is_old for one in crashes):
+        if is_in_doubt := not all(one.is_patched(position) for one in self.crashes_at(position)):
             self.stop_for_mismatch(after_crash(position, asked, self.caller))
-        elif crashes:
-            self.claim.warn_once(after_crash(position, asked, self.caller).text)
         return is_in_doubt
 
     def stop_before_failure(self) -> bool:
