@@ -297,6 +297,17 @@ async def test_it_leaves_the_ticks_of_a_schedule_with_a_newer_option(old):
     assert (new.workflow, new.missed, new.last_run) == (flows.plain.name, 0, None)
 
 
+@OF_AN_OLDER_FORMAT
+async def test_it_leaves_the_ticks_of_a_schedule_whose_input_it_would_misread(old):
+    async with only_old(old) as client:
+        for name, command in (("new", flows.Withdraw(5)), ("old", flows.Deposit(5))):
+            await client.schedule(name, timedelta(seconds=1), flows.booking.create_run(command))
+        await eventually(lambda: sql(old.url, "SELECT 1 FROM schedules WHERE name = 'old' AND run IS NOT NULL"))
+        new, _ = [one.info for one in await client.schedules()]
+    sql(old.url, "DELETE FROM schedules")
+    assert (new.workflow, new.last_run) == (flows.booking.name, None)
+
+
 @BEFORE_FORMATS
 async def test_a_pause_warns_that_it_is_ignored(old, caplog):
     async with only_old(old) as client:

@@ -9,7 +9,9 @@ from typing import NamedTuple
 from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._foundation.clock import US_PER_MS, from_datetime
 from osprotocol._foundation.ids import derived_id
+from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.ticks import Rule
+from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._values.json import decode, decode_or
 
 MISSED = 1_000
@@ -19,7 +21,7 @@ LABEL, TICK = "schedule", "scheduled-at"
 DECLARED = "schedule:declared"
 """Who has set a schedule that a workflow declares. Setting it by hand makes it that person's."""
 NEWER = " "
-"""Follows the stored workflow of a schedule whose options 0.2.0 rejects, so that its workers leave the ticks alone."""
+"""Follows the stored workflow of a schedule once for each format after the first, so older workers leave its ticks."""
 
 
 class Tick(NamedTuple):
@@ -99,7 +101,8 @@ class Schedule(NamedTuple):
     def row(self) -> Schedule:
         """As it is written. Queries remove the mark again."""
         is_newer = decode_or(self.options, dict, {}).keys() & NEWER_OPTIONS.values()
-        return self._replace(workflow=self.workflow + NEWER) if is_newer else self
+        format = max(format_of(self.input), STABLE_REPLAY if is_newer else FIRST_FORMAT)
+        return self._replace(workflow=self.workflow + NEWER * (format - FIRST_FORMAT))
 
     def settled(self, now: int) -> Schedule:
         """As it is when everything until now is dealt with."""

@@ -1,5 +1,6 @@
 """Workflows whose runs have the newest format once today's worker has begun them."""
 
+from dataclasses import dataclass
 from datetime import timedelta
 
 import osprotocol
@@ -64,3 +65,18 @@ async def edited(ctx: Context, is_modern: bool) -> str:
     await (ctx.sleep(DAY) if "code" in BROKEN else ctx.step(release))
     await ctx.wait_for_message("go")
     return await ctx.step(release)
+
+
+@dataclass
+class Deposit:
+    amount: int
+
+
+@dataclass
+class Withdraw:
+    amount: int
+
+
+@workflow(name="rolling.booking")
+async def booking(ctx: Context, command: Deposit | Withdraw) -> str:
+    return type(command).__name__

@@ -14,6 +14,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime, to_iso, to_ms
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
+from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
 from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedule, Tick, tick_of
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
@@ -63,7 +64,7 @@ def next_due(rows: Rows, now: int) -> int | None:
 
 def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
     """Return the due schedules with their times, and the next due time, for the workflows that this process knows."""
-    names = [name + mark for name in list(known_workflows()) for mark in ("", NEWER)]
+    names = [name + NEWER * count for name in list(known_workflows()) for count in range(NEWEST_FORMAT)]
     found = rows("coming_schedules", (encode(names), now))
     return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
 
