@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 import zlib
+from functools import lru_cache
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from pydantic_core import from_json, to_json
@@ -28,6 +29,7 @@ _MARK_BYTES: Final = _MARK.encode()
 _WORDS: Final = b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America/{"items":[0,{"fields":{"":{"set":["'
 """The preset dictionary of the compression."""
 _WINDOW: Final = -15
+_CACHED_BYTES: Final = 512
 _TO_BLANKS, _TO_BITS = str.maketrans("01", " \t"), str.maketrans(" \t", "01")
 _BETWEEN = re.compile(r"[\s,:]*")
 _SKIPPING = json.JSONDecoder(parse_int=len, parse_float=len)
@@ -44,8 +46,14 @@ def annex_for(notes: Notes | None) -> str:
     """The annex that holds these notes; empty if there are none."""
     if not notes:
         return ""
+    text = to_json(notes)
+    return _annex_with(text) if len(text) <= _CACHED_BYTES else _annex_with.__wrapped__(text)
+
+
+@lru_cache(maxsize=256)  # the values of one type mostly have the same notes
+def _annex_with(text: bytes) -> str:
     deflating = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
-    data = deflating.compress(to_json(notes)) + deflating.flush()
+    data = deflating.compress(text) + deflating.flush()
     return _MARK + f"{int.from_bytes(data):0{8 * len(data)}b}".translate(_TO_BLANKS)
 
 
