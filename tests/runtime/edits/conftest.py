@@ -61,13 +61,15 @@ class App:
         self.module.effect = self.effect
         spec.loader.exec_module(self.module)
 
+    def connect(self):
+        return testing.connect(path=self.path, clock=self.clock, always_park=True, seed=self._count)
+
     async def deploy(self, *code, kill=False, **more):
         if kill:
             await self.client.crash()
         await self.connection.aclose()
         self.load(*code, **more)
-        connect = testing.connect(path=self.path, clock=self.clock, always_park=True, seed=self._count)
-        self.client = await self.connection.enter_async_context(connect)
+        self.client = await self.connection.enter_async_context(self.connect())
         self.client._engine.shutdown.grace_s = 0
         self.runs = [await self.client.get(run.id) for run in self.runs]
         await self.settle()
@@ -112,9 +114,14 @@ class App:
 
 
 @pytest.fixture
-def app(request, tmp_path, monkeypatch):
+def new_app(tmp_path):
+    return App(tmp_path)
+
+
+@pytest.fixture
+def app(request, new_app, monkeypatch):
     monkeypatch.setattr(running_steps, "_CHECK_INTERVAL_S", 3_600)  # however busy the machine is, no step is slow
-    known, made = set(known_workflows()), App(tmp_path)
+    known, made = set(known_workflows()), new_app
     test = request.node.obj
 
     @functools.wraps(test)

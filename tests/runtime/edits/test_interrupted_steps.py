@@ -227,3 +227,12 @@ async def test_the_doubt_after_a_kill_makes_no_patch_true(app):
     await app.deploy(moved.format("") + moved.format("not ") + f"{CHARGE}\nreturn ctx.patched('moved')", kill=True)
     await app.answer("accept")
     assert await app.runs[0].result is False
+
+
+async def test_the_steps_of_a_map_keep_their_keys_under_a_lower_concurrency(app):
+    body = "await ctx.map(effect, list('abcd'), max_concurrency={})"
+    await app.deploy(body.format(3))
+    app.hangs |= set("abc")
+    await app.start()
+    await app.deploy(body.format(1))
+    assert has_kept_its_key(app)

@@ -1,5 +1,7 @@
 """Edits of types and waits, where they meet arguments, sets, retries and versions."""
 
+from datetime import timedelta
+
 import pytest
 
 WAIT = "\nawait ctx.wait_for_message('go')"
@@ -65,3 +67,38 @@ async def test_a_new_wait_is_reached_although_the_version_has_stayed(app):
     await app.deploy(body.format("ctx.wait_for_message('go')"), options="version='1'")
     await app.wake()
     assert app.is_done
+
+
+async def test_ignoring_one_argument_of_a_task_does_not_hide_another_class_in_the_next(app):
+    task = BILLS.format("Paid | Unpaid, text: str").replace("@task", "@task(ignore_changes=('text',))")
+    await app.deploy("await ctx.run(relay, Unpaid('1'), 'a')" + WAIT, task)
+    await app.start()
+    await app.deploy("await ctx.run(relay, Paid('1'), 'b')" + WAIT, task)
+    await app.wake()
+    assert app.request.payload["reason"] == "mismatch"
+
+
+async def test_the_input_of_a_schedule_keeps_its_class(app):
+    await app.deploy("pass", BILLS.format("Paid | Unpaid"))
+    await app.client.schedule("daily", timedelta(days=1), app.module.relay.create_run(app.module.Unpaid("1")))
+    await app.client.clock.advance(timedelta(days=1))
+    assert app.done == ["Unpaid(number='1')"]
+
+
+@pytest.mark.parametrize(
+    ("keys", "warnings"),
+    [
+        ("left: bool", 1),
+        ("", 0),
+        ("opted_out: bool; left: bool", 0),
+        ("left: Annotated[bool, Field(validation_alias=AliasChoices('left', 'opted_out'))]", 0),
+    ],
+)
+async def test_only_a_renamed_key_of_a_typed_dict_gets_a_warning(app, keys, warnings):
+    head = "from typing_extensions import TypedDict\nclass Customer(TypedDict, total=False):"
+    body, steps = "await ctx.step(look_up)" + WAIT, CUSTOMER.replace(" = False", "")
+    await app.deploy(body, steps.format(head, "opted_out: bool"))
+    await app.start()
+    await app.deploy(body, steps.format(head, keys))
+    await app.wake()
+    assert (app.is_done, sum("opted_out" in line.message for line in await app.runs[0].read_logs())) == (True, warnings)

@@ -10,6 +10,7 @@ from osprotocol._definition.call_parameters import POSITIONAL
 from osprotocol._runtime.calls.by_name import digests_in, digests_of, mark_in, mark_with
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
+from osprotocol._values.serialization.provenance import KEYS, Layout, provenance_of
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
 
@@ -31,11 +32,20 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
     if known is None:
         return None
     changed = {name for name in now.keys() | known.keys() if now.get(name) != known.get(name)}
+    before, after = _members(stored or ""), _members(data)
+    swapped = {name for name in (before.keys() & after.keys()) - changed if before[name] != after[name]}
     for name in changed & new.keys():
         is_known = name not in known or (isinstance(old, dict) and name in old)
         if is_known and _is_same_with(task, data, name, {name: old[name]} if name in known else {}):
             changed.remove(name)
-    return changed
+    return changed | swapped
+
+
+def _members(data: str | bytes) -> dict[str, Layout]:
+    """Return the layouts of the arguments that hold a member of a union, whose class their JSON does not tell."""
+    written = provenance_of(data)
+    layouts = written.layout.get(KEYS, {})
+    return {name: one for name, one in layouts.items() if any(repr(rival) in repr(one) for rival in written.rivals)}
 
 
 def differs_by_defaults(workflow: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> bool:

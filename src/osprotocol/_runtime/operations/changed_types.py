@@ -10,7 +10,7 @@ from osprotocol._runtime.replay import RENAME
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.ignored_fields import Rename, renamed_fields
+from osprotocol._values.serialization.ignored_fields import Rename, renamed_fields, renamed_keys
 from osprotocol._values.serialization.provenance import Provenance, provenance_of
 
 
@@ -41,7 +41,14 @@ def check_type(
             raise Unwind
 
 
-def _difference(key: str, what: str, rename: Rename) -> Difference:
+def warn_of_renamed_keys(attempt: Attempt, key: str, codec: Codec[Any], data: str, value: Any) -> None:
+    """Warn if a TypedDict in a result has lost a key, and lacks an optional one."""
+    for rename in renamed_keys(codec, data, value):
+        difference = _difference(key, codec.what, rename, "be missing")
+        attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
+
+
+def _difference(key: str, what: str, rename: Rename, effect: str = "take its default") -> Difference:
     old, new = ", ".join(rename.lost), ", ".join(rename.keys_by_defaulted)
     is_clear = len(rename.lost) == len(rename.keys_by_defaulted) == 1
     former = rename.lost[0] if is_clear else "ITS OLD NAME"
@@ -49,7 +56,7 @@ def _difference(key: str, what: str, rename: Rename) -> Difference:
         f"{name}: Annotated[..., Field(validation_alias=AliasChoices({', '.join(map(encode, [*keys, former]))}))]"
         for name, keys in rename.keys_by_defaulted.items()
     )
-    text = f"The stored {what} has {old}, which {rename.owner} no longer reads, and {new} would take its default"
+    text = f"The stored {what} has {old}, which {rename.owner} no longer reads, and {new} would {effect}"
     remedy = f"If you renamed a field of {rename.owner}, declare it as {lines}"
     recorded, asked = f"a {rename.owner} with {old}", f"a {rename.owner} with {new}"
     problems = [{"path": f"{rename.path}.{name}", "message": "is not a field of its type"} for name in rename.lost]

@@ -15,7 +15,7 @@ from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.marks import LOST
-from osprotocol._runtime.operations.changed_types import check_type
+from osprotocol._runtime.operations.changed_types import check_type, warn_of_renamed_keys
 from osprotocol._runtime.operations.lookups import fetch_now, fetched
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import ACCEPTED
@@ -78,6 +78,10 @@ def load(
         raise Unwind from None
     if declared is not None and declared.has_classes:
         check_type(attempt, key, declared, expanded(cast(str, data)), value)
+    if declared is not None and declared.has_optional_keys:
+        recorded = attempt.replay.recorded.get(key)
+        if recorded is None or not attempt.caller.has_written(recorded):
+            warn_of_renamed_keys(attempt, key, declared, expanded(cast(str, data)), value)
     return value
 
 

@@ -103,6 +103,7 @@ class Codec(Generic[T]):
 
     Attributes:
         has_classes: whether the type has a model or a dataclass; known after its first use.
+        has_optional_keys: likewise for a TypedDict that does not require all its keys.
         is_checked: whether `check` has nothing left to do.
     """
 
@@ -113,6 +114,7 @@ class Codec(Generic[T]):
         "_undeclared",
         "annotation",
         "has_classes",
+        "has_optional_keys",
         "is_checked",
         "what",
     )
@@ -127,7 +129,7 @@ class Codec(Generic[T]):
         is_input: bool = False,
     ) -> None:
         self.annotation, self.what = annotation, what
-        self.is_checked, self.has_classes = annotation is Any, False
+        self.is_checked, self.has_classes, self.has_optional_keys = annotation is Any, False, False
         self._is_exact = is_exact or annotation in EXACT or annotation is bytes
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
@@ -144,7 +146,7 @@ class Codec(Generic[T]):
                 self._compiled = compiled_type(self.annotation)
             except UnsupportedTypeError as error:
                 raise self._unsupported(str(error)) from None
-            self.has_classes = self._compiled.has_classes
+            self.has_classes, self.has_optional_keys = self._compiled.has_classes, self._compiled.has_optional_keys
         return self._compiled
 
     def check(self) -> None:

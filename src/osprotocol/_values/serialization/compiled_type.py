@@ -83,6 +83,7 @@ class CompiledType:
         is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
         has_classes: whether it has a model or a dataclass.
         has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
+        has_optional_keys: whether it has a TypedDict that does not require all its keys.
         has_own_json: whether a field's JSON is not simply that of its value.
         has_serializers: whether a function writes a part.
         has_sets: whether it declares a set.
@@ -96,7 +97,7 @@ class CompiledType:
         self.excluded: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
         self.has_iterables = self.has_own_json = self.has_serializers = False
-        self.has_sets = self.may_list_sets = False
+        self.has_sets = self.may_list_sets = self.has_optional_keys = False
         self.is_simple = self.is_simple_if_plain = True
         self.obstacle: str | None = None
         self._classes: set[type] = set()
@@ -178,6 +179,7 @@ class CompiledType:
         """Reject a class that has no JSON form. Where arbitrary types are allowed, an optional field may have one."""
         kind = node.get("type")
         writer = node.get("serialization", {}).get("function")
+        self.has_optional_keys |= node.get("required") is False
         if kind == "definition-ref" and (visit := (node["schema_ref"], is_always, is_lenient)) not in seen:
             seen.add(visit)
             node = next(one for one in self.schema["definitions"] if one.get("ref") == node["schema_ref"])

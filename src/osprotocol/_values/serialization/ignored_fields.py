@@ -63,7 +63,10 @@ def renamed_fields(
     of_removed = [key for name, keys in before.items() if name not in members.keys_by_class for key in keys]
     for path, record, stored in _records(members, value, tree, "$"):
         cls, keys = type(record), tuple(stored)
-        if (form := (cls, keys, tuple(one is None for one in stored.values()))) in seen:
+        if (
+            cls not in members.fields_by_class
+            or (form := (cls, keys, tuple(one is None for one in stored.values()))) in seen
+        ):
             continue
         seen.add(form)
         name, fields = name_of(cls), members.fields_by_class[cls]
@@ -82,8 +85,19 @@ def renamed_fields(
             yield Rename(path, name, lost, defaulted, is_proven)
 
 
+def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[Rename]:
+    """Likewise in TypedDicts, for which no stored value has a proof."""
+    members = codec.prepare().members
+    for path, record, stored in _records(members, value, from_json(data), "$"):
+        if isinstance(record, dict) and len(record) < len(stored):
+            lost = [key for key, one in stored.items() if key not in record and one is not None]
+            fitting = (keys - record.keys() for keys in members.typed_dicts if keys >= record.keys())
+            if lost and (absent := min(fitting, key=len, default=None)):
+                yield Rename(path, "its TypedDict", lost, {key: [key] for key in sorted(absent)}, is_proven=False)
+
+
 def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
-    """The models and dataclasses in a value, each with the object that it was read from."""
+    """The models, dataclasses and dicts in a value, each with the object that it was read from."""
     if isinstance(value, RootModel):
         yield from _records(members, value.root, data, path)
     elif isinstance(data, dict) and type(value) in members.fields_by_class:
@@ -96,6 +110,8 @@ def _records(members: Members, value: Any, data: Any, path: str) -> Iterator[tup
                 f"{path}.{name}",
             )
     elif isinstance(data, dict | list):
+        if isinstance(value, dict) and isinstance(data, dict):
+            yield path, value, data
         in_order = chain(data.values() if isinstance(data, dict) else data, repeat(None))
         for (key, part), inner in zip(parts_of(value), in_order, strict=False):
             stored, step = (data.get(key, inner), f".{key}") if isinstance(data, dict) else (inner, "[]")

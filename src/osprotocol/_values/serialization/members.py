@@ -36,6 +36,7 @@ class Members:
 
     Attributes:
         keys_by_class: the keys in JSON that the classes of each name read.
+        typed_dicts: the keys of each TypedDict.
         irregular: the classes whose JSON may have other keys than one for each field.
         rivals: the classes that have an alternative in a union.
         lookalikes: the pairs of classes in a union that no `TAG` tells apart.
@@ -49,6 +50,7 @@ class Members:
         self.keys_by_class: dict[str, list[str]] = {}
         for cls, fields in self.fields_by_class.items():
             self.keys_by_class.setdefault(name_of(cls), []).extend(key for one in fields.values() for key in one.keys)
+        self.typed_dicts = [set(one["fields"]) for one in nodes if one.get("type") == "typed-dict"]
         self.irregular = sorted({_name(one) for one in nodes if _name(one) and _is_irregular(one)})
         unions = [group for one in nodes if one.get("type") == "union" for group in self._alternatives([one], set())]
         contested = (group for group in unions if sum(map(_is_object, group)) > 1)
