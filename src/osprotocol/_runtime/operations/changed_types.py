@@ -41,7 +41,7 @@ def check_type(
             raise Unwind
 
 
-def warn_of_renamed_keys(attempt: Attempt, key: str, codec: Codec[Any], data: str, value: Any) -> None:
+def warn_of_renamed_keys(attempt: Attempt, key: str, codec: Codec[Any], data: str | bytes, value: Any) -> None:
     """Warn if a TypedDict in a result has lost a key, and lacks an optional one."""
     for rename in renamed_keys(codec, data, value):
         difference = _difference(key, codec.what, rename, "be missing")
