@@ -1,15 +1,13 @@
 """Verdicts: the rule that a tool call got when it was first made. A replay applies it, whatever the policy is now.
 
-A verdict is stored as a patch, so it takes no position, moves no idempotency key, and survives a retry. Releases up to
-0.2.0 stored none. There, the request or the step of a call shows what its verdict was.
+It is part of the call's record. Releases up to 0.2.0 stored none. There, the request or the step of a call shows what
+its verdict was.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary
 
 from osprotocol._lifecycle.positions import after, group_of
 from osprotocol._runtime.calls.describe import Arguments
@@ -17,15 +15,13 @@ from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
+from osprotocol.agents._calls import CallRecord
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
-from osprotocol.context import Context
 from osprotocol.protocol.approval import ApprovalConfig
-from osprotocol.workflow import OwnCode, running
 
 EARLIER_CONSENT = "earlier-consent"
 """The step that precedes a request under ``Ask(rest_of_run=True)``."""
 _QUESTIONS = {("request", "approval"), ("step", EARLIER_CONSENT)}
-_count_by_call: WeakKeyDictionary[Context, Counter[tuple[str, str]]] = WeakKeyDictionary()
 
 
 class History(NamedTuple):
@@ -92,6 +88,7 @@ class Verdict:
         current: the rule that the call would get if it were new.
         call: tells it from equal calls that are made side by side.
         history: looks the call up, given the arguments that it runs with. Default: by the position of the caller.
+        record: of the call. It has a verdict for each form that middleware gives the call.
 
     Attributes:
         rule: the one to apply.
@@ -106,27 +103,20 @@ class Verdict:
         current: Allow | Ask | Deny,
         call: object = None,
         history: Callable[[dict[str, Any]], History] | None = None,
+        record: CallRecord | None = None,
     ) -> None:
         self.tool, self.arguments, self.rule, self.is_from_release = tool, arguments, current, False
         self._policy, self._current, self._history = policy, current, history or self._history_here
         self._stored: dict[str, Any] = {}
         self._is_inferred = False
-        here, hosted = running.get(), hosting.get()
-        self._attempt = attempt = executing_attempt.get()
-        self._branch = None if attempt is None else attempt.scheduler.branch_here()
-        if attempt is None or attempt.claim.is_over or not isinstance(here, OwnCode) or not (self._branch or hosted):
-            self._attempt = None
+        alone = CallRecord.of_verdict(call, tool, arguments)
+        self._attempt = attempt = executing_attempt.get() if alone.is_durable else None
+        if attempt is None:
             return
-        if self._branch is not None:
-            position = f"{self._branch.prefix}1"
-        else:
-            assert hosted is not None
-            position, call = hosted.numbering.position, call or hosted.numbering.caller.kin
-        digest = Arguments((call, tool, arguments), {}).digest
-        counts = _count_by_call.setdefault(here.context, Counter())
-        counts[position, digest] += 1
-        self._patch = position, f"osprotocol verdict {digest} {counts[position, digest]}"
-        self._stored = decode(attempt.replay.patches.get(self._patch)) or {}
+        self._branch = attempt.scheduler.branch_here()
+        self._record = alone if record is None or alone.fields else record
+        self._form = None if self._record is alone else Arguments((tool, arguments), {}).digest
+        self._stored = dict(alone.fields or self._record.fields.get("verdicts", {}).get(self._form, {}))
         self.rule = self._replayed() if self._stored else self._inferred()
         self.record()
 
@@ -189,7 +179,11 @@ class Verdict:
             self._stored |= {"ask": ask, "inferred": self._is_inferred}
         elif isinstance(rule, Deny):
             self._stored = {"tool": self.tool, "deny": rule.reason}
-        attempt.journal.take_patch(*self._patch, encode(self._stored), critical=False)
+        if self._form is None:
+            self._record.fields.clear()
+            self._record.update(**self._stored)
+        else:
+            self._record.update(verdicts=self._record.fields.get("verdicts", {}) | {self._form: dict(self._stored)})
 
 
 def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:
