@@ -14,6 +14,8 @@ from weakref import WeakKeyDictionary
 from pydantic_core import from_json, to_json
 
 from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.core.pools.parts import StepParts
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
@@ -50,6 +52,46 @@ def send_open_results(step: CurrentStep, results: Iterable[tuple[str, Any]]) -> 
     for id, result in results:
         if (tool := open_calls().get(id)) is not None:
             send_result(step, id, tool, result)
+
+
+def call_part(id: str, tool: str, arguments: Any) -> bytes:
+    """The part for a call. Arguments that are no JSON object, or too large for a part, go as text under ``input``."""
+    part = {"type": "tool_call", "id": id, "tool": tool}
+    with suppress(ValueError, TypeError, InvalidValueError, LimitExceededError):
+        parsed = from_json(arguments) if arguments and isinstance(arguments, str) else arguments or {}
+        if isinstance(parsed, dict):
+            return as_part(part | {"arguments": parsed})
+    return as_part(part | {"arguments": {"input": _text_of(arguments)}})
+
+
+def result_part(id: str, tool: str, result: Any) -> bytes:
+    """The part for a result, as text. No value may raise an error: its tool has had its effect."""
+    return as_part({"type": "tool_result", "id": id, "tool": tool, "result": _text_of(result)})
+
+
+def as_part(data: Any) -> bytes:
+    """The part for a text, or other data."""
+    return dump_untyped(data, "what an agent streams", "shown").encode()
+
+
+def send_final(name: str, key: str, parts: Iterable[bytes], *, replaces: bool = False) -> None:
+    """Send parts that stay if the running step fails.
+
+    Readers discard what an earlier claim has sent with that name and key; with `replaces`, also what this one has.
+    """
+    if (attempt := executing_attempt.get()) is None:
+        return
+    live, final = attempt.worker.running.parts, StepParts(attempt.journal, name, key, 1)
+    for part in parts:
+        final.add(part)
+
+    def send() -> None:
+        if replaces:
+            live.discard(StepParts(attempt.journal, name, key, 1), is_replaced=True)
+        if final.sent:
+            live.end(final)
+
+    attempt.worker.on_loop(send)
 
 
 def _text_of(value: Any) -> str:

@@ -120,7 +120,7 @@ class PartsReader(RunFollower[Part]):
         assert self._ended_before is not None
         values: list[Any] = [] if data is None else decode(data)
         self._last = number + max(len(values) - 1, 0)
-        if number <= self._ended_before.get(key, 0):
+        if number <= self._ended_before.get(key, 0) or data == "[]":
             return []
         found: list[Part] = []
         sent = 0

@@ -194,7 +194,7 @@ def _segments(rows: list[tuple[Any, ...]]) -> Iterator[Segment]:
         if event is None:
             yield from segments_in(data)
         else:
-            last = number if data is None else number + len(decode(data)) - 1
+            last = number if data in (None, "[]") else number + len(decode(data)) - 1
             yield Segment(number, last, event, chapter, position, name, attempt, data)
 
 
@@ -220,6 +220,8 @@ async def item_of(engine: Engine, event: Event) -> StreamItem:
     event = await engine.whole(event)
     kind, data = _KIND_BY_TYPE[event.type], dict(event.data or {})
     if kind == "end":
+        if event.type == "run.failed":
+            data["error"] = dict(data)
         data["status"] = event.type.removeprefix("run.")
     elif kind == "state" and "value" in data:
         data = {event.name: data["value"]}

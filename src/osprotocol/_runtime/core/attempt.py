@@ -264,10 +264,10 @@ class Attempt:
         if scheduler.runnable == 0 and (scheduler.deliveries or self.gate.waiting or self._agenda is not None):
             scheduler.loop.call_soon(self.pump)
 
-    def end_step(self, branch: Branch, step: RunningStep) -> None:
+    def end_step(self, branch: Branch, step: RunningStep, *, has_failed: bool = False) -> None:
         """Count a branch as runnable again after its step has ended, whatever the outcome."""
         self.scheduler.set_step(branch, None)
-        step.end()
+        step.end(has_failed=has_failed)
 
     async def await_turn(self, branch: Branch, outcome: c.Entry) -> None:
         """Before the outcome of a step is recorded, let earlier ones of its `ctx.first` enter the journal."""

@@ -25,6 +25,7 @@ from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
 from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
@@ -185,6 +186,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     if answer is None:
         return None
     if not answer.startswith(ACCEPT):
+        attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
         entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
         await attempt.journal.conclude(branch, entry)
         return entry
@@ -338,9 +340,10 @@ async def _try(
     variables.run(running.set, current)
     if enter_span is not None:
         variables.run(enter_span)
+    outcome: tuple[bytes, Any] | None = None
     try:
         if definition.options.process:
-            return await within(variables, _in_process(call, current, timer, args, kwargs))
+            return (outcome := await within(variables, _in_process(call, current, timer, args, kwargs)))
         if timer is not None:
             timer.start()
         if definition.is_async:
@@ -351,7 +354,7 @@ async def _try(
             value = await _in_thread(call, variables, args, kwargs, current)
         if branch.is_withdrawn and not attempt.cancellation.is_delivered:
             raise Withdrawn  # the step has caught its cancellation
-        return definition.result.dump(value, partial(report_losses, attempt))
+        return (outcome := definition.result.dump(value, partial(report_losses, attempt)))
     except (SystemExit, KeyboardInterrupt) as error:
         raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
     except asyncio.CancelledError as error:
@@ -376,7 +379,8 @@ async def _try(
     finally:
         if timer is not None:
             timer.cancel()
-        attempt.end_step(branch, current)
+        has_failed = outcome is None and not (attempt.cancellation.is_delivered and current.cancelled.is_set())
+        attempt.end_step(branch, current, has_failed=has_failed)
 
 
 async def _in_process(

@@ -26,11 +26,15 @@ from osprotocol.errors import EngineClosedError
 
 NUMBERS: Final = 10**9
 """A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
+_NO_TRY = 2**31 - 1
+"""The number of a try without parts, which makes readers discard those of the try before."""
 _ROUND_S = 0.05
 _FREE = 4
 """After a write of parts, the next one waits this many times as long as the write took."""
 _BYTES_PER_S = 1_048_576
 """If steps send faster than this, the oldest parts are dropped."""
+_BYTES_PER_PART = 100
+"""What a part takes in memory besides its JSON."""
 _KEPT_S = 2.0
 """The least time that readers have to read the last parts of a step that has ended."""
 _COMPACT_AFTER_BYTES, _BYTES_PER_WRITE = 262_144, 2_048
@@ -69,7 +73,8 @@ class StepParts:
         is_kept: the run keeps its stream, so the buffer is bounded by KEPT_STREAM_BYTES instead.
     """
 
-    def __init__(self, journal: Journal, name: str, position: str, attempt: int) -> None:
+    def __init__(self, journal: Journal, name: str, position: str, attempt: int, dropped: int = 0) -> None:
+        self.journal = journal
         self.run, self.out, self.chapter = journal.claim, journal.out, journal.replay.chapter
         self.name, self.position, self.attempt = name, position, attempt
         self.is_kept = self.run.workflow._keeps_stream
@@ -77,13 +82,15 @@ class StepParts:
         self._is_over = False
         self._waiting: deque[bytes] = deque()
         self._stored: deque[tuple[int, int, int]] = deque()
-        self._bytes = self._stored_parts = self._stored_bytes = self.sent = self.taken = 0
+        self._bytes = self._stored_parts = self._stored_bytes = self.taken = 0
+        self.sent, self.history = dropped, SentParts()
 
-    def add(self, part: bytes) -> bool:
+    def add(self, part: bytes, draft: object = None) -> bool:
         """Buffer a part, unless the try has ended. Return whether the buffer was empty before."""
         with self._lock:
             if self._is_over:
                 return False
+            self.history.add(draft, part)
             self._waiting.append(part)
             self._bytes += len(part)
             self.sent += 1
@@ -95,12 +102,23 @@ class StepParts:
                 self._bytes -= len(self._waiting.popleft())
             return len(self._waiting) == 1
 
+    def without(self, draft: object) -> StepParts:
+        """Return a buffer that sends the try's parts again, except those of a draft."""
+        with self._lock:
+            again = StepParts(self.journal, self.name, self.position, self.attempt, self.history.dropped)
+            for owner, part in self.history:
+                if owner is not draft:
+                    again.add(part, owner)
+            return again
+
     def take(self, *, is_over: bool = False) -> tuple[int, list[bytes]]:
         """Empty the buffer. Return how many parts were sent before the buffered ones, and the buffered ones."""
         with self._lock:
             self._is_over = self._is_over or is_over
             taken, self._waiting, self._bytes = list(self._waiting), deque(), 0
             self.taken = self.sent
+            if is_over:
+                self.history.clear()
             return self.sent - len(taken), taken
 
     def store(self, number: int, parts: int, size: int) -> int | None:
@@ -114,6 +132,27 @@ class StepParts:
             self._stored_parts -= parts
             self._stored_bytes -= size
         return delete_through
+
+
+class SentParts(deque[tuple[object, bytes]]):
+    """The newest parts of a try with their drafts, to be sent again when one draft is withdrawn.
+
+    Attributes:
+        dropped: how many older ones it no longer has.
+    """
+
+    dropped = _bytes = 0
+    _most_bytes = kept_parts.ROW_BYTES
+
+    def add(self, draft: object, part: bytes) -> None:
+        """Note a part. Few are kept until the try has a draft."""
+        if draft is not None:
+            self._most_bytes = limits.KEPT_STREAM_BYTES
+        self.append((draft, part))
+        self._bytes += len(part) + _BYTES_PER_PART
+        while self._bytes > self._most_bytes:
+            self._bytes -= len(self.popleft()[1]) + _BYTES_PER_PART
+            self.dropped += 1
 
 
 def _is_too_much(parts: int, size: int) -> bool:
@@ -275,6 +314,19 @@ class LiveParts:
         if not self._ended:
             self._loop.call_soon(self._store_endings)
         self._ended.append(step)
+
+    def discard(self, step: StepParts, *, is_replaced: bool = False) -> None:
+        """End a try, and withdraw all parts with its name and position. If it `is_replaced`, others follow at once."""
+        self.end(step)
+        if step.run.is_over:
+            return
+        mark = StepParts(step.journal, step.name, step.position, _NO_TRY)
+        if step.is_kept:
+            self._keep(mark, [(1, "[]")])
+        else:
+            self._next_batch().rows.append(self._row(mark, 0, 1, "[]"))
+        if is_replaced:
+            self._store_endings()
 
     def _store_endings(self) -> None:
         self._batch = None  # the previous batch may be queued before the outcomes

@@ -35,7 +35,6 @@ from osprotocol.errors import OSProtocolError, StepTimedOutError
 from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.protocol.events import STEPS_RUNNING
 
-_LAST_TRY = 2**31 - 1
 _CHECK_INTERVAL_S = 0.5
 _LONG_US = US_PER_S // 2
 _SHARE = 200
@@ -48,7 +47,7 @@ _spending = threading.Lock()
 
 
 _UNRECORDED = Progress(-1)
-_creating_parts = threading.Lock()
+_sending = threading.RLock()
 
 
 class Described(Protocol):
@@ -197,11 +196,11 @@ class RunningStep(CurrentStep):
                 return
         self.run.owner.on_loop(self._record_late, more)
 
-    def end(self) -> None:
-        """End the try, and record what it spent before any record of its outcome."""
+    def end(self, *, has_failed: bool = False) -> None:
+        """End the try, and record what it spent before any record of its outcome. A failure discards its parts."""
         del self._steps.steps[self]
         if self.parts is not None:
-            self._steps.parts.end(self.parts)
+            (self._steps.parts.discard if has_failed else self._steps.parts.end)(self.parts)
         with _spending:
             self._is_over = True
         if self._spent == (0, 0):
@@ -220,16 +219,28 @@ class RunningStep(CurrentStep):
     def send(self, data: Any) -> None:
         self.send_part(dump_untyped(data, f"the data that step {self.name!r} sends", "shown").encode())
 
-    def send_part(self, part: bytes) -> None:
-        """Send checked JSON."""
-        with _creating_parts:
-            parts = self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
-        if parts.add(part):
+    def send_part(self, part: bytes, draft: object = None) -> None:
+        """Send checked JSON. With a `draft`, it can be withdrawn while the step goes on."""
+        with _sending:
+            self.parts = self.parts or StepParts(self.journal, *self.ref, self.attempt)
+            is_first = self.parts.add(part, draft)
+        if is_first:
             self.run.owner.on_loop(self._steps.send, self)
 
+    def withdraw(self, draft: object) -> None:
+        """Withdraw the parts of a draft. Readers discard all parts of the step, and get the others again."""
+        self.run.owner.on_loop(self._withdraw, draft)
+
+    def _withdraw(self, draft: object) -> None:
+        if self.parts is not None and not self._is_over:
+            with _sending:
+                earlier, self.parts = self.parts, self.parts.without(draft)
+            self._steps.parts.discard(earlier, is_replaced=True)
+            self._steps.send(self)
+
     def discard_parts_of(self, position: str) -> None:
-        """Tell readers that this step repeats an earlier one of its name. To them, that one has a try without parts."""
-        self._steps.parts.end(StepParts(self.journal, self.name, position, _LAST_TRY))
+        """Tell readers that this step repeats an earlier one of its name."""
+        self._steps.parts.discard(StepParts(self.journal, self.name, position, 1))
 
     def describe(self) -> RunningCall:
         """Return what lets changed code recognize the call if it is interrupted."""
