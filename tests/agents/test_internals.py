@@ -78,6 +78,7 @@ AT_IMPORT = {
         lambda patch: patch.delitem(WRITES_IDX_MAP, "__resume__"),
         loading("_langgraph.threads"),
     ),
+    "_arun_one": ("langgraph-prebuilt", loses("langgraph.prebuilt.ToolNode._arun_one"), loading("_langgraph.tools")),
     "ainvoke": ("langgraph", without("ainvoke", *Pregel.__mro__), graphs.install.__wrapped__),
     "tap_output_aiter": ("langchain-core", without("tap_output_aiter", *STREAMS), loading("_langchain.events")),
     "handoff": ("openai-agents", lambda patch: patch.setattr(tools, "handoff", lambda *_, **__: OTHER), tools.install),
@@ -115,7 +116,7 @@ async def check_failure(code, package, what):
 
 
 @pytest.mark.parametrize(
-    "key", [config.CALL, config.SEND, config.SCRATCHPAD, config.TASK, config.RUNTIME, "langgraph_path", "resume"]
+    "key", [config.CALL, config.SEND, config.SCRATCHPAD, config.RUNTIME, "langgraph_path", "resume"]
 )
 async def test_no_node_runs_without_a_part_of_its_config(key, monkeypatch):
     runner, effects = import_module("langgraph.pregel._runner"), []

@@ -129,7 +129,7 @@ async def test_parallel_tools_keep_their_own_answers_in_whatever_order_they_ask(
     async with testing.connect(always_park=True):
         execution = await flow_of(chain(MessagesState, ToolNode([refund])), given).start()
         await execution.attend(lambda request: request.respond([request.prompt, next(numbers)], by="ann"))
-        assert ["runs again after the next one" in one.message for one in await execution.read_logs()] == [True]
+        assert not await execution.read_logs()
     assert [one[:2] for one in sorted(got)] == [(order, question.format(order)) for order in range(5)]
     assert next(numbers) == 5
 

@@ -189,8 +189,8 @@ async def test_an_interrupt_in_a_node_that_runs_at_most_once_warns():
     assert ["before an interrupt() is repeated" in one for one in logs] == [True]
 
 
-@pytest.mark.parametrize(("orders", "uses_key", "warnings"), [(ORDERS, False, 1), (ORDERS, True, 0), ([7], False, 0)])
-async def test_an_answered_tool_that_will_run_again_without_its_key_warns(orders, uses_key, warnings):
+@pytest.mark.parametrize(("orders", "uses_key", "warnings"), [(ORDERS, False, 1), (ORDERS, True, 1), ([7], False, 0)])
+async def test_a_finished_tool_that_the_function_of_a_node_calls_again_warns(orders, uses_key, warnings):
     @tool
     async def pay(order: int) -> str:
         """Pay."""
@@ -202,7 +202,7 @@ async def test_an_answered_tool_that_will_run_again_without_its_key_warns(orders
         await ToolNode([pay]).ainvoke([asks_for(orders)])
 
     logs = await finish(flow_of(chain(Log, node)))
-    assert ["runs again after the next one" in one for one in logs] == [True] * warnings
+    assert ["had finished, but runs again" in one for one in logs] == [True] * warnings
 
 
 @pytest.mark.skipif(not is_in_history("762eaf45"), reason="git lacks the release")

@@ -64,7 +64,7 @@ async def run_graph(
         stream: True sends the models' text as parts. ``"events"`` also sends tool calls and their results.
         **options: as for ``ainvoke``, for example `context`. The only `stream_mode` is ``values``.
 
-    Survives a crash: the result of each node, each routing decision, and each answer from a person.
+    Survives a crash: the result of each node and of each call in a ``ToolNode``, routing decisions, and answers.
 
     Raises:
         InvalidOptionError: the graph is not compiled, `stream_mode` is not ``values``, or `at_most_once` names an

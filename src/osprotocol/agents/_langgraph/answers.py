@@ -25,9 +25,9 @@ from langgraph.types import interrupt
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol.agents._hosted import is_hosted, setting, takes_new_path, warn
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, TASK, intercepting, options_of, using
+from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, intercepting, options_of, using
 from osprotocol.agents._langgraph.interrupts import Scratch
-from osprotocol.agents._langgraph.keys import caller, with_all_tools
+from osprotocol.agents._langgraph.keys import caller, model_call, note, with_all_tools
 from osprotocol.agents._langgraph.savers import NodeSaver
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.threads import RESUME, Questions, Thread
@@ -59,7 +59,9 @@ class Answers:
         self._name = config["metadata"]["langgraph_node"]
         self._scratchpad, saver = self._options[SCRATCHPAD], self._options.get(CONFIG_KEY_CHECKPOINTER)
         by_task = saver.questions if isinstance(saver, Scratch | Thread | NodeSaver) else Questions()
-        self._questions = by_task.get(self._options[TASK], {})
+        self.task = config["metadata"]["langgraph_checkpoint_ns"].rpartition(":")[2]
+        self._questions, self._is_of_step = by_task.get(self.task, {}), caller_by_index is not None
+        self._root = "" if (attempt := executing_attempt.get()) is None else attempt.claim.state.root_of_steps
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
         self._used: set[int] = set()
         self._lock = threading.Lock()
@@ -80,6 +82,17 @@ class Answers:
         except GraphInterrupt:
             self.check()
             raise
+
+    def use(self, marks: Sequence[str]) -> bool:
+        """Use up the answers of a finished call, if they still stand. A fork may have others."""
+        index_by_mark = {self._mark(index): index for index in range(len(self._scratchpad.resume))}
+        if stand := set(marks) <= {self._root, *index_by_mark}:
+            self._used |= {index for mark, index in index_by_mark.items() if mark in marks}
+        return stand
+
+    def _mark(self, index: int) -> str:
+        """Identify an answer. The step cannot see one in an inner graph, so that stands until the run is forked."""
+        return digest_of([index, self._scratchpad.resume[index]]) if self._is_of_step else self._root
 
     def unused(self) -> list[Any]:
         """The newest answer, in a list, unless the task has used it."""
@@ -122,9 +135,11 @@ class Answers:
             return len(answers) if found is None else found
 
     def _take(self, question: str) -> int | None:
+        asker = caller() or (call.place if (call := model_call.get()) else "")
         for index in range(len(self._scratchpad.resume)):
             fits = index not in self._used and self._questions.get(index, question) == question
-            if fits and self._caller_by_index.setdefault(index, caller()) == caller():
+            if fits and self._caller_by_index.setdefault(index, asker) in (asker, caller()):
+                note("answers", self._mark(index))
                 self._used.add(index)
                 return index
         return None
@@ -149,8 +164,8 @@ class _Matching(Runnable[Any, Any]):
 
     async def ainvoke(self, input: Any, config: Any = None, **kwargs: Any) -> Any:
         discards = isinstance(config["configurable"].get(CONFIG_KEY_CHECKPOINTER), Thread)
-        with Answers(config, discards=discards).matching() as own:
-            return await with_all_tools(self._node.ainvoke(input, own, **kwargs), own["configurable"][TASK])
+        with (answers := Answers(config, discards=discards)).matching() as own:
+            return await with_all_tools(self._node.ainvoke(input, own, **kwargs), answers.task)
 
 
 def matching_nodes(graph: Pregel) -> dict[str, Any]:

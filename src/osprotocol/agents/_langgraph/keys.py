@@ -21,6 +21,7 @@ from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
+from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._hosted import record_of, running_step, setting, takes_new_path, warn
 from osprotocol.agents._langgraph.skips import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
@@ -40,7 +41,7 @@ class Visit:
     def __init__(self) -> None:
         attempt = executing_attempt.get()
         self._root = "" if attempt is None else attempt.claim.state.root_of_steps
-        self._executions, self._inherits = 0, False
+        self.executions, self._inherits = 0, False
         self.key: str | None = None
         self.is_old = False
         self.guard = AnswerGuard()
@@ -48,11 +49,11 @@ class Visit:
 
     def prepare(self, name: str, call: object, content: Any = None, *, has_tools: bool = False) -> None:
         """Call this before each `as_step`, with its arguments."""
-        self._executions += 1
+        self.executions += 1
         self._record = found = record_of(name, call, content)
         recorded = None if found is None else found.key or f"{self._root}:{found.position}"
-        is_changed = has_tools or self._executions > 1
-        if is_changed and not takes_new_path([name, call, self._executions], is_recorded=recorded is not None):
+        is_changed = has_tools or self.executions > 1
+        if is_changed and not takes_new_path([name, call, self.executions], is_recorded=recorded is not None):
             self.key, self.is_old = None, True
         self.key, self._inherits = self.key or recorded, self.key is not None
 
@@ -70,6 +71,10 @@ class Visit:
         self._record = None
         return step
 
+    def record(self, place: str) -> CallRecord:
+        """The record of a call in it, whose `place` covers the tool and the arguments."""
+        return CallRecord.in_step(str(self.key).removeprefix(self._root), place, "", None)
+
     def dump(self) -> dict[str, Any]:
         """The key for the record of an interrupt, which a retry may move. It omits the run: a fork has other keys."""
         return {"key": str(self.key).removeprefix(self._root), **self.guard.dump(is_interrupted=True)}
@@ -79,6 +84,27 @@ class Visit:
         self.guard.load(record, self._record)
         if key := record.get("key"):
             self.key = self._root + key if key.startswith(":") else key
+
+
+@dataclass
+class ModelCall:
+    """A call that a `ToolNode` was `asked` for, with its guard and all its tries. See `note` for `used`."""
+
+    place: str
+    asked: dict[str, Any]
+    record: CallRecord
+    used: dict[str, list[Any]] = field(default_factory=dict)
+    is_finished: bool = False
+
+
+model_call: ContextVar[ModelCall | None] = ContextVar("osprotocol_langgraph_model_call", default=None)
+
+
+def note(kind: str, value: Any) -> Any:
+    """Note what the `ModelCall` that runs here takes from its node or adds to it, and return that."""
+    if (call := model_call.get()) is not None:
+        call.used.setdefault(kind, []).append(value)
+    return value
 
 
 @dataclass
@@ -112,25 +138,28 @@ class Calls(BaseCallbackHandler):
     """Names the calls in one execution of a node: by tool, arguments, and number among equal calls.
 
     Args:
+        visit: of the node.
         task_by_name: calls of earlier executions, made in an inner graph. That graph does not repeat finished tasks,
             so an equal call of another task must not take their name.
     """
 
     raise_error = run_inline = ignore_chain = ignore_llm = ignore_chat_model = True
 
-    def __init__(self, task_by_name: dict[str, str]) -> None:
-        self._task_by_name = task_by_name
+    def __init__(self, visit: Visit, task_by_name: dict[str, str]) -> None:
+        self.visit, self._task_by_name = visit, task_by_name
         self._by_name: dict[str, _Call] = {}
-        self._key_readers: set[str] = set()
+        self.by_place: dict[str, ModelCall] = {}
         self.running: dict[UUID, _Call] = {}
         self._lock = threading.Lock()
-        self._note_effect: Callable[[], None] = lambda: None
+
+    def _note_effect(self) -> None:
+        note("effects", 1)
+        self.visit.guard.note_effect()
 
     @contextmanager
-    def keyed(self, visit: Visit) -> Iterator[None]:
+    def keyed(self) -> Iterator[None]:
         """In the block, each call has its own idempotency key."""
-        step, readers = visit.enter(), self._key_readers
-        self._note_effect = visit.guard.note_effect
+        visit, step, readers = self.visit, self.visit.enter(), set[str]()
 
         def find_key() -> str:
             self._note_effect()
@@ -147,16 +176,33 @@ class Calls(BaseCallbackHandler):
     def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _Call:
         """Name the next call. One that repeats a failed call has its name."""
         self._note_effect()
-        kind = digest_of([caller(), tool, arguments])
+        kind, owner = digest_of([caller(), tool, arguments]), None if caller() else model_call.get()
+        is_try = owner is not None and owner.asked["name"] == tool
 
         def is_free(name: str) -> bool:
-            known = self._by_name.get(name)
-            return known.has_failed and known.id == id if known else self._task_by_name.get(name, task) == task
+            if any(name in one.record.fields.get("keys", ()) for one in self.by_place.values() if one is not owner):
+                return False
+            if known := self._by_name.get(name):
+                return is_try or (known.has_failed and known.id == id)
+            return self._task_by_name.get(name, task) == task
 
         with self._lock:
             name = next(filter(is_free, (short_digest(f"{kind} {number}".encode()) for number in count())))
+            is_repeated = name not in self._by_name and self.visit.record(name).fields
             call = self._by_name[name] = _Call(name, _running_call(), id, task)
+            if owner is not None:
+                owner.record.update(keys=sorted({name, *owner.record.fields.get("keys", ())}))
+        if is_repeated:
+            text = f"the tool {tool!r} had finished, but runs again with the code that calls it"
+            warn(f"{text}; use the idempotency key, or make a ToolNode a node of its own", in_steps=True)
         return call
+
+    def number(self, kind: str, counter: Callable[[], int], skip: Callable[[], Any] = list) -> int:
+        """The next number for a task or a graph. One that a skipped call had would lead to its result."""
+        taken = {number for one in self.by_place.values() for number in one.used.get(kind, ())}
+        while (number := counter()) in taken:
+            skip()
+        return int(note(kind, number))
 
     def enter(self, call: _Call) -> None:
         """Let a call run in this context."""
@@ -167,10 +213,10 @@ class Calls(BaseCallbackHandler):
         with self._lock:
             self._task_by_name |= {name: one.task for name, one in self._by_name.items() if one.task in tasks}
 
-    def has_finished_without_key(self, name: str) -> bool:
-        """Whether a call has succeeded and never read its idempotency key."""
-        call = self._by_name.get(name)
-        return call is not None and call.ended.done() and not call.has_failed and name not in self._key_readers
+    def finished(self) -> list[str]:
+        """The places of the calls that have a result, and an id of their own by which a stopped turn can find it."""
+        ids = [one.asked["id"] for one in self.by_place.values()]
+        return [place for place, one in self.by_place.items() if one.is_finished and ids.count(one.asked["id"]) == 1]
 
     def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
         task = kwargs["metadata"].get("langgraph_checkpoint_ns", "").rpartition(":")[2]
@@ -179,11 +225,13 @@ class Calls(BaseCallbackHandler):
         self.enter(self.running[run_id])
 
     def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
+        record = self.visit.record(self.running[run_id].name)
+        (record.update if model_call.get() else record.commit)(finished=True)
         self.running.pop(run_id).ended.set_result(None)
 
     def on_tool_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
         self.running[run_id].has_failed = True
-        self.on_tool_end(None, run_id=run_id)
+        self.running.pop(run_id).ended.set_result(None)
 
 
 _calls: ContextVar[Calls | None] = ContextVar("osprotocol_langchain_calls", default=None)

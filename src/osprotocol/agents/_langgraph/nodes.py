@@ -9,11 +9,13 @@ from functools import partial, wraps
 from itertools import count
 from typing import Any, TypeAlias
 
-from langchain_core.runnables import Runnable, RunnableConfig
+from langchain_core.runnables import Runnable, RunnableConfig, RunnableSequence, RunnableWithFallbacks
+from langchain_core.runnables.base import RunnableBindingBase
 from langgraph.cache.base import BaseCache
 from langgraph.config import get_config
 from langgraph.constants import END, START
 from langgraph.func import entrypoint
+from langgraph.prebuilt import ToolNode
 from langgraph.pregel import Pregel
 
 from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, setting, warn
@@ -25,6 +27,7 @@ from osprotocol.agents._langgraph.savers import is_on
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, above, as_async, place_of
 from osprotocol.agents._langgraph.store import StepStore
+from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents._langgraph.values import GraphValues
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -49,6 +52,16 @@ class _Async(Runnable[Any, Any]):
 
     async def ainvoke(self, input: Any, config: RunnableConfig | None = None, **kwargs: Any) -> Any:
         return await self._invoke(input, config or {})
+
+
+def _with_records(node: Any) -> Any:
+    """A node in which each `ToolNode` that receives its input records its calls."""
+    if isinstance(node, ToolNode):
+        return _Async(lambda state, config: node_tools.get().invoke(node, state, config))
+    if isinstance(node, RunnableBindingBase | RunnableWithFallbacks | RunnableSequence):
+        parts = {name: _with_records(one) for name, one in node if name in ("bound", "runnable", "fallbacks", "first")}
+        return node.model_copy(update=parts)
+    return list(map(_with_records, node)) if isinstance(node, list | tuple) else node
 
 
 class Rewriter:
@@ -91,7 +104,7 @@ class Rewriter:
             # The timeout of a try would include a delay that is waited out in it.
             policies = () if node.timeout else node.retry_policy or graph.retry_policy
             changes |= {"retry_policy": without_delays(policies)} if policies else {}
-            invoke = partial(self._step, whole, node.bound.ainvoke, keys, policies)
+            invoke = partial(self._step, whole, _with_records(node.bound).ainvoke, keys, policies)
         return node.copy({**changes, "bound": _Async(invoke)})
 
     def _edge(self, writer: Any, source: str, numbers: Iterator[int], keys: frozenset[str]) -> Any:

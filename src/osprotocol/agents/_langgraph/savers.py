@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Coroutine, Sequence
 from typing import Any
 
-from langgraph.checkpoint.base import BaseCheckpointSaver
+from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver
 
 from osprotocol._values.identity.copies import Copier
 from osprotocol.agents._langgraph.interrupts import Scratch
@@ -72,7 +72,8 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
         self.interrupt_ids.update(one.id for one in interrupts_in(writes))
-        self._note("writes", config, [one for one in writes if one[0] != "__error__"], task_id, task_path)
+        kept = [one for one in writes if not (one[0] in WRITES_IDX_MAP and isinstance(one[1], BaseException))]
+        self._note("writes", config, kept, task_id, task_path)
         await self._saver.aput_writes(config, writes, task_id, task_path)
 
     def get_tuple(self, config: Any) -> Any:

@@ -17,20 +17,22 @@ from typing import Any, TypeAlias
 from langchain_core.runnables import RunnableConfig
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
+from langgraph.runtime import get_runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.agents._hosted import StepSettings, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
-from osprotocol.agents._langgraph.config import CALL, RUNTIME, SEND, options_of, own_options, own_writes, using
-from osprotocol.agents._langgraph.keys import Calls, Visit, with_all_tools
+from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_of, own_options, own_writes, using
+from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
 from osprotocol.agents._langgraph.sending import Sender, sender
 from osprotocol.agents._langgraph.state import parts_of_state, with_message_ids, with_state, without_state
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
+from osprotocol.agents._langgraph.tools import NodeTools, node_tools
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.agents._streaming import Stream
@@ -121,12 +123,13 @@ class NodeStep:
         self._state, self._config, self._keys = state, config, keys
         self._options = config["configurable"]
         self._place = place_of(config)
-        self._runtime = self._options[RUNTIME]
+        with using(config, {}):  # an edge has no current config
+            self._runtime: Any = get_runtime()
         self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
         self._task = f"{self._options['checkpoint_ns']} {name}"
         self._visit = run.visits.setdefault(self._task, Visit())
         self._repeats = run.repeated.pop(self._task, None)
-        self._calls = Calls(self._progress.calls)
+        self._calls = Calls(self._visit, self._progress.calls)
         saver = self._options.get(CONFIG_KEY_CHECKPOINTER)
         self._saver = None if saver is None else NodeSaver(saver)
         self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
@@ -147,7 +150,7 @@ class NodeStep:
             found = await as_step(
                 self._name,
                 self._place,
-                self._execute,
+                partial(self._execute, shared),
                 codec=WithEffects(**self._effects),
                 settings=StepSettings(at_most_once=self._name in self._run.at_most_once),
                 raises=(Exception,),
@@ -157,6 +160,8 @@ class NodeStep:
             self._run.errors[self._place] = error
             await self._replay()
             raise
+        finally:
+            self._note_results(self._calls.finished())
         await self._replay()
         if not isinstance(found, dict) or not found.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
             return found  # a person said what the interrupted step gave
@@ -166,8 +171,13 @@ class NodeStep:
             is_for_us = command.graph == self._namespace()
             raise ParentCommand(replace(command, graph=self._options["checkpoint_ns"]) if is_for_us else command)
         if _INTERRUPTS in found:
+            self._note_results(found.get("finished", ()))
             self._stop(found[_INTERRUPTS])
         return note_result(self._config, with_state(found[_UPDATE], self._state))
+
+    def _note_results(self, places: Sequence[str]) -> None:
+        for place in places:
+            note_result(self._config, _VALUES.load(self._visit.record(place).fields.get("result")))
 
     def _stop(self, interrupts: list[dict[str, Any]]) -> None:
         nested = [
@@ -186,9 +196,11 @@ class NodeStep:
         names = (part.partition(":")[0] for part in self._options["checkpoint_ns"].split("|"))
         return "|".join(f"{name}:{self._progress.name}" for name in names)
 
-    async def _execute(self) -> dict[str, Any]:
+    async def _execute(self, shared: dict[str, Any]) -> dict[str, Any]:
         self._is_replayed, is_finished = False, False
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
+        graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
+        changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=graphs)
         sending = Sender(current_step(), self._run.stream, parts_of_state(self._state)) if self._run.stream else None
         if sending is not None and isinstance(step := current_step(), RunningStep):
             self._run.repeated[self._task] = step.position
@@ -199,9 +211,10 @@ class NodeStep:
                 metering(current_step()),
                 setting(sender, sending),
                 noting_writes(self._effects["writes"]),
-                self._calls.keyed(self._visit),
+                self._calls.keyed(),
                 using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
                 (answers := Answers(own, self._progress.callers)).matching() as config,
+                setting(node_tools, NodeTools(self._name, self._calls, answers, shared, self._send, self._effects)),
             ):
                 self._visit.guard.unused = answers.unused
                 result = await with_all_tools(self._invoke(self._state, config))
@@ -211,11 +224,9 @@ class NodeStep:
             if self._name in self._run.at_most_once:
                 text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
                 warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
-            elif any(map(self._calls.has_finished_without_key, self._progress.callers.values())):
-                text = f"a tool in {self._name!r} has finished after its answer, but runs again after the next one"
-                warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
             nested = set() if self._saver is None else self._saver.interrupt_ids
-            return {_INTERRUPTS: [_told(one, is_nested=one.id in nested) for one in stop.args[0]], **self._visit.dump()}
+            told = [_told(one, is_nested=one.id in nested) for one in stop.args[0]]
+            return {_INTERRUPTS: told, "finished": self._calls.finished(), **self._visit.dump()}
         except ParentCommand as jump:
             return {_PARENT: self._prepared(jump.args[0]), **self._visit.guard.dump(is_interrupted=False)}
         else:
@@ -239,12 +250,13 @@ class NodeStep:
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
         if own := own_writes(writes):
-            self._effects["sent"].append(_VALUES.dump(own))
+            self._effects["sent"].append(note("sent", _VALUES.dump(own)))
         self._options[SEND](writes)
 
     def _call(self, numbers: Iterator[int], function: Any, arguments: Any, **options: Any) -> Any:
         """A task that the step calls is part of it, and does not run again with it after an interrupt."""
-        number, done = next(numbers), self._progress.tasks
+        skip = partial(self._options[CALL], lambda: None, ((), {}))  # LangGraph numbers the tasks too
+        number, done = self._calls.number("tasks", numbers.__next__, skip), self._progress.tasks
         call = self._calls.claim(getattr(function, "__name__", ""), arguments)
 
         @wraps(function)

@@ -14,6 +14,7 @@ from langgraph.store.memory import InMemoryStore
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered, setting
+from osprotocol.agents._langgraph.keys import note
 from osprotocol.agents._langgraph.threads import token_of
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 
@@ -91,7 +92,7 @@ class StepStore(BaseStore):
         writes = _writes.get()
         if writes is not None and isinstance(self._store, InMemoryStore):
             puts = [_VALUES.dump(op._asdict()) for op in ops if isinstance(op, PutOp)]
-            writes += [{"mark": self._mark(), "put": put} for put in puts]
+            writes += [note("writes", {"mark": self._mark(), "put": put}) for put in puts]
 
     async def restore(self, writes: list[Any]) -> None:
         """Give an in-memory store what a step has written to the one that had its place before."""

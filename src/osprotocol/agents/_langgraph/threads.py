@@ -24,8 +24,7 @@ from osprotocol.context import Context, current_context
 
 RESUME = "__resume__"
 """The channel that has the answers of a task."""
-for _channel in (RESUME, "__interrupt__", "__error__"):
-    require_internal(_channel in WRITES_IDX_MAP, "langgraph-checkpoint", f"the channel {_channel}")
+require_internal(RESUME in WRITES_IDX_MAP, "langgraph-checkpoint", f"the channel {RESUME}")
 _token_by_id: dict[int, str] = {}
 
 
@@ -39,8 +38,8 @@ def token_of(holder: object) -> str:
 
 def interrupts_in(writes: Sequence[tuple[str, Any]]) -> list[Interrupt]:
     """The interrupts among the writes of a task."""
-    lists = [value for channel, value in writes if channel == "__interrupt__"]
-    return [one for several in lists for one in several]
+    lists = [value for channel, value in writes if channel in WRITES_IDX_MAP and isinstance(value, list | tuple)]
+    return [one for several in lists for one in several if isinstance(one, Interrupt)]
 
 
 class Questions(dict[str, dict[int, str]]):

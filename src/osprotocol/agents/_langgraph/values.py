@@ -39,7 +39,8 @@ class GraphValues(StepCodec[Any]):
             case "message":
                 return messages.messages_from_dict([data])[0]
             case "command":
-                return Command(**self.load(data["fields"]))
+                found = self.load(data["fields"])  # a ToolNode compares `graph` by identity
+                return Command(**found | ({"graph": Command.PARENT} if found.get("graph") == Command.PARENT else {}))
             case "send":
                 options = {"timeout": self.load(data["timeout"])} if "timeout" in data else {}
                 return Send(data["node"], self.load(data["arg"]), **options)
