@@ -178,12 +178,13 @@ async def test_the_answer_of_a_skipped_call_goes_to_no_other():
     assert results_in(graph.get_state(THREAD).values) == ["no 0", "no 1", "no 2"]
 
 
-async def test_a_fork_with_other_answers_has_other_results():
+async def test_a_fork_that_gets_another_answer_does_not_reuse_the_result():
     graph = chain(Shop, ("model", lambda _: given(1, 2)), ToolNode([pay], wrap_tool_call=answering))
     async with testing.connect(always_park=True):
-        execution = await flow_of(graph).start()
+        execution = await flow_of(graph, approvers=["ann"]).start()
         await execution.attend(lambda request: request.respond("wrong", by="ann"))
-        await (forked := await execution.fork("model")).attend(yes)
+        with_first_result = (await execution.steps())[2].key
+        await (forked := await execution.fork(with_first_result)).attend(yes)
         assert "wrong" not in await forked.result
 
 
@@ -244,3 +245,21 @@ async def test_a_stopped_turn_keeps_the_results_of_finished_calls(event):
         await execution.cancel()
         await execution.wait()
     assert results_in(graph.get_state(THREAD).values) == ["paid", INTERRUPTED]
+
+
+async def test_after_a_crash_under_at_most_once_a_person_repeats_only_the_unfinished_call():
+    trouble, begun = Trouble("kill"), []
+
+    async def pay(order: int) -> None:
+        """Pay."""
+        begun.append(order)
+        await trouble.strike()
+
+    async with testing.connect() as client:
+        execution = await flow_of(chain(Shop, ToolNode([pay])), given(1, 2), at_most_once=["ToolNode"]).start()
+        await until_a_result_is_stored(execution)
+        await client.crash()
+        async with testing.connect(beside=client, always_park=True) as second:
+            await (await question_of(execution := await second.get(execution.id))).respond("retry")
+            await execution.result
+    assert begun[2:] == begun[:1]
