@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from typing import Any
+from functools import cached_property
+from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.calls.describe import Arguments
@@ -25,11 +26,25 @@ from osprotocol._values.large import expanded, needs_loading
 from osprotocol.workflow import OwnCode, running
 
 _CALL, _VERDICT = "osprotocol call", "osprotocol verdict"
+BLOCKED = "A guard blocked the call. It was not executed."
 _GONE = "the run no longer runs here"
+
+
+class Call(NamedTuple):
+    """A call as a model has made it."""
+
+    id: str
+    tool: str
+    arguments: Any
 
 
 class _Counts(Counter[tuple[str, str]]):
     """How often this pass has made each call."""
+
+    @cached_property
+    def has_lone_verdicts(self) -> bool:
+        attempt = executing_attempt.get()
+        return attempt is not None and any(name.startswith(_VERDICT) for _, name in attempt.replay.patches)
 
 
 class CallRecord:
@@ -37,13 +52,15 @@ class CallRecord:
 
     Attributes:
         fields: JSON data. ``key``, ``verdicts`` and ``result`` mean the same in all adapters.
+        decisions: those of this pass, by the form of the call. They cover further tries.
     """
 
     def __init__(self, patch: tuple[str, str] | None = None) -> None:
         self._attempt = attempt = executing_attempt.get() if patch else None
+        self.decisions: dict[str, Any] = {}
         self._patch = patch or ("", "")
         self._root = "" if attempt is None else attempt.claim.state.root_of_steps
-        self._tries = Counter[str]()
+        self._tries, self._passages = Counter[str](), Counter[str]()
         text = None if attempt is None else attempt.replay.patches.get(self._patch)
         if attempt is not None and text is not None and needs_loading(text):
             text = self._on_loop(lambda done: done.set_result(fetch_now(attempt, text or ""))).result()
@@ -105,9 +122,20 @@ class CallRecord:
 
         return enter
 
+    def next_passage(self, stage: str) -> str:
+        """Name its next passage through some guards. There is another after an approval or an interrupt."""
+        self._passages[stage] += 1
+        return f"{stage} {self._passages[stage]}".lstrip()
+
     def update(self, **fields: Any) -> None:
         """Store fields. They are durable with the next record of the run."""
         self._write(fields, is_awaited=False)
+
+    def update_after_replay(self, **fields: Any) -> None:
+        """Likewise, but not before the code is known to fit the journal."""
+        self.fields |= fields
+        if self._attempt is not None:
+            self._attempt.journal.after_replay(self, self.update)
 
     def commit(self, **fields: Any) -> Future[None]:
         """Store fields now. The future ends when they are durable, or with `CancelledError` if the run was lost."""
@@ -150,6 +178,52 @@ class CallRecord:
         else:
             self._attempt.worker.on_loop(run)
         return done
+
+
+class Response:
+    """The records of the calls in a response that hosted code has got.
+
+    Args:
+        name: identifies the response in its `ctx.host`.
+        calls: as the model made them.
+    """
+
+    def __init__(self, name: object = None, calls: Iterable[Call] = ()) -> None:
+        self._name = name
+        self._waiting = [(one, self._record(place, one)) for place, one in enumerate(calls)]
+
+    def _record(self, place: int | None, call: Call) -> CallRecord:
+        return CallRecord.in_code([self._name, call.id], place, call.tool, call.arguments)
+
+    def find(self, call: Call) -> CallRecord:
+        """Return the record of a call. Middleware may have changed its arguments, or made it up."""
+        similar = [one for one in self._waiting if one[0][:2] == call[:2]]
+        if not similar:
+            self._waiting += (similar := [(call, self._record(None, call))])
+        return min(similar, key=lambda one: one[0] != call)[1]
+
+    def take(self, call: Call) -> CallRecord:
+        """Likewise, for a call that begins. An equal call gets another record."""
+        record = self.find(call)
+        self._waiting = [one for one in self._waiting if one[1] is not record]
+        return record
+
+    def put_back(self, call: Call, record: CallRecord) -> None:
+        """Note that a call will begin again, after people have answered."""
+        self._waiting.append((call, record))
+
+    def block_all_but(self, calls: Iterable[Call]) -> None:
+        """Record that a guard has removed the other calls. A replay in which it does not must not execute them."""
+        attempt, kept = executing_attempt.get(), {one[:2] for one in calls}
+        for call, record in self._waiting if attempt is not None and attempt.replay.expected is None else ():
+            if call[:2] not in kept and not record.fields:
+                record.update(blocked=BLOCKED)
+
+
+def has_lone_verdicts() -> bool:
+    """Whether an earlier pass has left a record that is only a verdict."""
+    attempt = executing_attempt.get()
+    return attempt is not None and attempt.local(_Counts).has_lone_verdicts
 
 
 def _next_patch(kind: str, call: object, tool: str, arguments: Any) -> tuple[str, str] | None:

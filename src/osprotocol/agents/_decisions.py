@@ -29,6 +29,7 @@ class Outcome(NamedTuple):
     arguments: dict[str, Any]
     notice: str = ""
     by: tuple[str, ...] = ()
+    was_asked: bool = False
 
 
 def may_hold(policy: Policy, tool: str) -> bool:
@@ -70,7 +71,7 @@ async def outcome_of(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Dec
             notice = edit_notice(decision.by, decision.arguments)
         elif not decision.allowed and decision.by and not notice.endswith((_EXPIRED, _REJECTED)):
             notice = f"{', '.join(decision.by)} {_REJECTED} It was not executed. Reason: {notice}"
-    return Outcome(decision.allowed, decision.arguments, notice, decision.by)
+    return Outcome(decision.allowed, decision.arguments, notice, decision.by, isinstance(verdict.rule, Ask))
 
 
 def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:

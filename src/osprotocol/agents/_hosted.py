@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import inspect
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from datetime import timedelta
+from functools import wraps
 from typing import Any, NamedTuple, TypedDict
 
 from osprotocol._foundation import limits
@@ -38,6 +40,7 @@ from osprotocol.workflow import OwnCode, running, step
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 _DIGEST = 8
+_WARNS = "_osprotocol_warns"
 INTERRUPTED = "interrupted, outcome unknown"
 """The result of a tool call that had not ended when its turn was stopped."""
 
@@ -103,6 +106,30 @@ def warn(text: str, *, in_steps: bool = False) -> None:
     attempt = executing_attempt.get()
     if attempt is not None and (in_steps or isinstance(running.get(), OwnCode)):
         attempt.claim.warn_once(text)
+
+
+def warn_of_calls(owner: Any, name: str, text: str) -> None:
+    """Warn whenever a workflow's own code calls a method of an object or class. The method does what it did."""
+    method = getattr(owner, name, None)
+    if not inspect.isroutine(method) or hasattr(method, _WARNS):
+        return
+
+    def call(*args: Any, **options: Any) -> Any:
+        warn(text)
+        return method(*args, **options)
+
+    async def async_call(*args: Any, **options: Any) -> Any:
+        return await call(*args, **options)
+
+    warning = wraps(method)(async_call if inspect.iscoroutinefunction(method) else call)
+    vars(warning)[_WARNS] = method
+    with suppress(AttributeError, ValueError):  # the object is frozen
+        setattr(owner, name, warning)
+
+
+def without_warning(method: Any) -> Any:
+    """The method as it was before `warn_of_calls`."""
+    return getattr(method, _WARNS, method)
 
 
 @contextmanager

@@ -1,0 +1,170 @@
+"""`Guards`: what middleware, hooks and guardrails have made of a tool call stands on replay.
+
+They are no steps: they may use `ctx` and keep state, so a replay runs them again. But they may also read a database
+that has changed. The call's record therefore says which tries they let through, and what they returned.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any
+
+from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.marks import short_digest
+from osprotocol._values.json import decode, encode
+from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
+from osprotocol.agents._calls import CallRecord
+from osprotocol.agents._hosted import warn
+from osprotocol.errors import InvalidValueError, OSProtocolError
+
+_UNSTORABLE = (UnstorableError, InvalidValueError, ValueError)
+
+
+class _NotAgain(BaseException):
+    """Ends guards that want a try which the call did not get. Middleware would retry after an `Exception`."""
+
+
+class Guards:
+    """One passage of a call through its guards. A subclass translates for its framework.
+
+    Args:
+        record: of the call.
+        tool: its name.
+        stage: tells these guards from others of the call.
+    """
+
+    signals: tuple[type[Exception], ...] = ()
+    """Exceptions that are answers. Any other is a failure, about which a retry of the run asks the guards again."""
+    jumps: tuple[type[Exception], ...] = ()
+    """Exceptions that leave the call unfinished."""
+
+    def __init__(self, record: CallRecord, tool: str, stage: str = "") -> None:
+        attempt = executing_attempt.get()
+        assert attempt is not None
+        self.record, self.tool = record, tool
+        self._name, self._attempt = record.next_passage(stage), f"{attempt.claim.id} {attempt.replay.retry_event}"
+        stored = record.fields.get("guards", {}).get(self._name, {})
+        self._expected: list[str] = stored.get("tries", [])
+        self._end: dict[str, Any] | None = stored.get("end")
+        if self._end is not None and self._end.get("attempt", self._attempt) != self._attempt:
+            self._end = None
+        self._tries: list[str] = []
+        self._outcomes: list[str] = []
+        self._last: Any = None
+        self._effect: tuple[str, Any] = "", None
+
+    def dump(self, result: Any) -> Any:
+        """A result as JSON data."""
+        return dump_tagged(result)
+
+    def load(self, data: Any) -> Any:
+        """The reverse."""
+        return load_tagged(data)
+
+    def is_failure(self, answer: Any) -> bool:
+        """Whether an answer of the guards fails the agent."""
+        return isinstance(answer, Exception) and not isinstance(answer, self.signals)
+
+    async def replay(self, label: str, answer: Any) -> None:
+        """Replay what the journal has of a try that the guards now replace with an answer, and execute nothing."""
+
+    def next_key(self, tool: str, arguments: Any) -> Callable[[], None]:
+        """See `CallRecord.next_try`. A try after an error keeps the key, whatever its arguments are."""
+        if self._outcomes[-1:] != ["error"] or tool != self._effect[0]:
+            self._effect = tool, arguments
+        return self.record.next_try(*self._effect)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the record has the answer, and all tries so far have ended as they did then."""
+        return self._end is not None and self._end["after"][: len(self._outcomes)] == self._outcomes
+
+    @property
+    def latest(self) -> Any:
+        """The result so far, for a turn that is stopped while the guards run: their answer, if it is known."""
+        found = self._end.get("answer", self._last) if self._end is not None and self.has_ended else self._last
+        return self.load(found["result"]) if found and "result" in found else None
+
+    async def make_try(self, label: str, call: Callable[[], Awaitable[Any]], dump: Callable[[Any], Any]) -> Any:
+        """Make a try for the guards. `label` must hold no secret; `dump` gives its result in the form of `dump`."""
+        number = len(self._tries)
+        if self._expected[number : number + 1] != [label]:
+            if self.has_ended:
+                raise _NotAgain
+            self._expected, self._end = [*self._tries, label], None
+            self._note()  # stored with the verdict or the key
+        self._tries.append(label)
+        self._last = None
+        try:
+            result = await call()
+        except Exception:
+            self._outcomes.append("error")
+            raise
+        digest = ""
+        with suppress(*_UNSTORABLE):
+            digest = short_digest((text := encode({"result": dump(result)})).encode())
+            self._last = decode(text)  # a copy: the guards may change the result in place
+        self._outcomes.append(digest)
+        return result
+
+    async def run(self, guards: Callable[[], Awaitable[Any]]) -> Any:
+        """Run the guards, and return or raise what they did the first time."""
+        error: BaseException | None = None
+        try:
+            answer = await guards()
+        except (Exception, _NotAgain) as raised:
+            if isinstance(raised, self.jumps) and not self.has_ended:
+                raise
+            answer = error = raised
+        is_retried = self._end is not None and not self.has_ended
+        missing = [] if is_retried else self._expected[len(self._tries) :]
+        for label in missing:
+            try:
+                await self.replay(label, answer)
+            except Exception as failure:
+                if isinstance(failure, self.jumps):
+                    raise
+        now = self._dumped(answer, error)
+        if self._end is not None and self._end["after"] == self._outcomes:
+            first = self._end.get("answer", self._last)
+            if first != now and "error" in first:
+                raise load_tagged(first["error"])
+            if first != now:
+                return self.load(first["result"])
+        elif now is not None:
+            if missing and (self._tries != self._expected or "blocked" in self.record.fields):
+                warn_of_objection(self.tool)
+            self._store(now, is_failure=self.is_failure(answer))
+        if isinstance(error, _NotAgain):
+            self._end = None  # its arguments have changed, so the journal decides
+            return await guards()
+        if error is not None:
+            raise error
+        return answer
+
+    def _dumped(self, answer: Any, error: BaseException | None) -> dict[str, Any] | None:
+        if isinstance(error, OSProtocolError | _NotAgain) or (self.is_failure(error) and "error" in self._outcomes):
+            return None  # the journal has the cause
+        try:
+            text = encode({"result": self.dump(answer)} if error is None else {"error": dump_tagged(error)})
+        except _UNSTORABLE as why:
+            if not self._tries:
+                warn(f"a replay asks the guards of tool {self.tool!r} again, since their answer is not data: {why}")
+            return None
+        return dict(decode(text))
+
+    def _store(self, answer: dict[str, Any], *, is_failure: bool) -> None:
+        end: dict[str, Any] = {"after": self._outcomes} | ({} if answer == self._last else {"answer": answer})
+        end |= {"attempt": self._attempt} if is_failure else {}
+        self._expected = self._tries
+        self._note(end=end)
+        self.record.update_after_replay()
+
+    def _note(self, **more: Any) -> None:
+        self.record.fields.setdefault("guards", {})[self._name] = {"tries": self._expected, **more}
+
+
+def warn_of_objection(tool: str) -> None:
+    """Say that a guard has stopped a call which it had let through before a wait or a crash."""
+    warn(f"a guard let a call of {tool!r} through, but blocked it on replay before it had a result; it was stopped")
