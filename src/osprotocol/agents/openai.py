@@ -12,12 +12,23 @@ from osprotocol._foundation.extras import require_extra
 
 require_extra("openai-agents", "osprotocol.agents.openai")
 
-from agents import Agent, RunConfig, Runner, RunResult, RunResultStreaming, TResponseInputItem, UserError, gen_trace_id
+from agents import (
+    Agent,
+    InputGuardrailTripwireTriggered,
+    OutputGuardrailTripwireTriggered,
+    RunConfig,
+    Runner,
+    RunResult,
+    RunResultStreaming,
+    TResponseInputItem,
+    UserError,
+    gen_trace_id,
+)
 
 from osprotocol.agents._decisions import ALLOW_ALL
-from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of, workflow_context
+from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of, warn, workflow_context
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._openai import models, runner, tools
+from osprotocol.agents._openai import guardrails, models, runner, tools
 from osprotocol.agents._openai.scope import Options, Scope, scope
 from osprotocol.agents._openai.sessions import problem_of, save_stopped
 from osprotocol.agents._openai.streamed import StreamedRun
@@ -28,6 +39,7 @@ from osprotocol.errors import InvalidOptionError
 
 models.install()
 tools.install()
+guardrails.install()
 runner.install()
 
 T = TypeVar("T")
@@ -109,6 +121,9 @@ async def _run(
         raise InvalidOptionError("run_agent.session", problem)
     given = options.pop("run_config", None)
     config = RunConfig(**given) if isinstance(given, dict) else given or RunConfig()
+    if getattr(config, "input_queue", None) is not None:
+        advice = "return the text from the tool, or pass it to the next run_agent"
+        warn(f"RunConfig.input_queue is not durable: a replay lacks the messages that were added to it; {advice}")
     owns_provider = given is None or (isinstance(given, dict) and "model_provider" not in given)
     current = Scope(
         Options(agent.name, policy or ALLOW_ALL, model or {}, tools or {}, stream, config.model_provider), agent.name
@@ -131,6 +146,7 @@ async def _run(
                 current.proxies or not result.raw_responses, "openai-agents", "a visible read of the model"
             )
             if not result.interruptions:
+                current.finish()
                 return result
             state = result.to_state()
             await current.settle(state)
@@ -138,7 +154,14 @@ async def _run(
     async def run_until_stopped() -> RunResult:
         try:
             return await run()
+        except Exception as error:
+            if not isinstance(error, InputGuardrailTripwireTriggered | OutputGuardrailTripwireTriggered):
+                current.transcript.send_results(current.outputs.items())
+            elif not current.outputs:
+                current.transcript.settle(None)
+            raise
         except asyncio.CancelledError:
+            current.transcript.send_results(current.outputs.items())
             await save_stopped(current, options.get("session"))
             raise
 

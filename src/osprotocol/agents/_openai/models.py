@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import fields
 from typing import Any
 
@@ -12,11 +12,13 @@ from openai import BaseModel
 from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
 from pydantic_core import to_jsonable_python
 
-from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded
+from osprotocol.agents import _calls
+from osprotocol.agents._calls import Call
+from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded, record_of
 from osprotocol.agents._openai.proxies import Proxy, Substitute, substitute
-from osprotocol.agents._openai.scope import Scope
+from osprotocol.agents._openai.scope import Scope, ToolCall
 from osprotocol.agents._prices import spend
-from osprotocol.agents._streaming import EVENTS, send_call, send_result
+from osprotocol.agents._transcript import Said
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
@@ -86,29 +88,29 @@ class _ModelInSteps(Proxy):
     async def _step(self, ask: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
         self._scope.options.raise_rejection()
         name, settings = self._scope.step_name("model", None), self._scope.options.model
+        scope, transcript = self._scope, self._scope.transcript
+        transcript.unsettled.clear()
+        recorded = record_of(name, None) if transcript.stream else None
         found = await as_step(name, None, ask, codec=codec, settings=settings, raises=(Exception,))
         response = _response_of(found) if isinstance(found, list) else found
-        self._scope.response, self._scope.outputs = response.output, {}
-        if self._scope.options.streams == EVENTS:
-            self._scope.open_calls = {id: tool for id, tool, _ in _calls_in(response)}
+        scope.response, scope.outputs, scope.objections, scope.turn = response.output, {}, {}, scope.turn + 1
+        said = _said_in(response)
+        scope.calls = _calls.Response([scope.turn, response.response_id], said.calls)
+        if recorded is not None and not transcript.unsettled:
+            transcript.revise(transcript.replayed(recorded), said, is_sent=True)
         return found
 
     async def _events(self, args: Any, kwargs: Any) -> list[Any]:
-        events, step, prompt = [], current_step(), kwargs["input"] if "input" in kwargs else args[1]
-        for id, tool in self._scope.open_calls.items():
-            outputs = [
-                one["output"]
-                for one in prompt
-                if isinstance(one, dict) and one.get("call_id") == id and "output" in one
-            ]
-            if outputs:
-                send_result(step, id, tool, outputs[-1])
-        async for event in self._target.stream_response(*args, **kwargs):
+        source, transcript = self._target.stream_response(*args, **kwargs), self._scope.transcript
+        if not transcript.stream:
+            return [event async for event in source]
+        self._scope.send_results(kwargs["input"] if "input" in kwargs else args[1])
+        events, draft = [], transcript.draft()
+        async for event in source:
             events.append(event)
-            if event.type == "response.output_text.delta" and self._scope.options.streams:
-                step.send(event.delta)
-        for call in _calls_in(_response_of(events)) if self._scope.options.streams == EVENTS else ():
-            send_call(step, *call)
+            if event.type == "response.output_text.delta":
+                draft.write(event.delta)
+        transcript.revise(draft, _said_in(_response_of(events)))
         return events
 
     def _spend(self, usage: Usage) -> None:
@@ -126,12 +128,18 @@ class _ModelInSteps(Proxy):
         )
 
 
-def _calls_in(response: ModelResponse) -> Iterator[tuple[str, str, Any]]:
-    """The id, tool and arguments of each call that this process has to make."""
+def _said_in(response: ModelResponse) -> Said:
+    """The text of a response, and the calls that this process has to make."""
+    text, calls = "", []
     for item in map(_dump, response.output):
-        if item.get("call_id") and item["type"].endswith("_call"):
-            arguments = item.get("arguments") or item.get("input") or item.get("action") or item.get("operation")
-            yield item["call_id"], item.get("name") or item["type"].removesuffix("_call"), arguments
+        if item.get("type") == "message":
+            text += "".join(part.get("text") or "" for part in item.get("content") or ())
+        elif "call_id" in item and item["type"].endswith("_call"):
+            name = item.get("name") or item["type"].removesuffix("_call")
+            given = item.get("arguments") or item.get("input") or item.get("action") or item.get("operation")
+            arguments = given if isinstance(given, dict) else ToolCall.of_text(name, "", str(given or "")).arguments
+            calls.append(Call(item["call_id"], name, arguments))
+    return Said(text, calls)
 
 
 def _response_of(events: list[Any]) -> ModelResponse:

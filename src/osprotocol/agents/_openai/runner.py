@@ -9,7 +9,7 @@ from agents import Agent, Runner, RunResult, RunResultStreaming, RunState
 
 from osprotocol.agents._hosted import about, is_old_journal, setting, warn
 from osprotocol.agents._openai.scope import Scope, current_scope, scope
-from osprotocol.agents._openai.sessions import SessionInSteps, problem_of
+from osprotocol.agents._openai.sessions import SessionInSteps, problem_of, watch
 from osprotocol.agents._openai.warnings import NOT_DURABLE
 from osprotocol.context import current_context
 
@@ -63,6 +63,7 @@ def _begins(current: Scope, agent: Agent[Any], options: dict[str, Any]) -> bool:
     if (session := options.get("session")) is not None:
         is_old = is_old_journal() and current.options.agent != current.agent
         if (problem := "was not in the release that began this run" if is_old else problem_of(session)) is None:
+            watch(session)
             options["session"] = SessionInSteps.of(current, None, session)
         else:
             warn(f"the session of agent {agent.name!r} is not durable: it {problem}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
@@ -15,6 +15,7 @@ from agents.tool import get_function_tool_origin
 from pydantic_core import to_jsonable_python
 
 from osprotocol._runtime.records import Recorded
+from osprotocol.agents._calls import Call, CallRecord, Response
 from osprotocol.agents._decisions import Outcome, current_rule, decide, may_hold
 from osprotocol.agents._hosted import (
     StepSettings,
@@ -25,7 +26,8 @@ from osprotocol.agents._hosted import (
     is_recorded,
     step_records,
 )
-from osprotocol.agents._streaming import Stream
+from osprotocol.agents._streaming import EVENTS, Stream
+from osprotocol.agents._transcript import Transcript
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Policy, rule_for
 
@@ -99,7 +101,9 @@ class Scope:
         notices: by the id of an edited call, what the model has yet to be told about it.
         response: the items of the model's latest response.
         outputs: by id, those of its function calls that have ended.
-        open_calls: by id, the tools of the streamed calls whose results no step has sent.
+        turn: how many responses there were.
+        calls: the records of the latest one's calls.
+        objections: by id, what a guardrail says on replay against a call that it had allowed.
     """
 
     options: Options
@@ -110,9 +114,29 @@ class Scope:
     notices: dict[str, str] = field(default_factory=dict)
     response: list[Any] = field(default_factory=list)
     outputs: dict[str, Any] = field(default_factory=dict)
-    open_calls: dict[str, str] = field(default_factory=dict)
+    turn: int = 0
+    calls: Response = field(default_factory=Response)
+    objections: dict[str, str] = field(default_factory=dict)
     proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
     _grants: dict[tuple[str, str], Outcome] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self.transcript = Transcript(self.options.streams, self.agent)
+
+    def record_of(self, call: ToolCall) -> CallRecord:
+        """The record of a call of the latest response."""
+        return self.calls.find(Call(call.id, call.tool, call.arguments))
+
+    def send_results(self, items: Iterable[Any]) -> None:
+        """Send the results that the stream lacks, from the items of a conversation."""
+        if self.options.streams == EVENTS:
+            found = (one for one in items if isinstance(one, dict) and "call_id" in one and "output" in one)
+            self.transcript.send_results({one["call_id"]: one["output"] for one in found}.items())
+
+    def finish(self) -> None:
+        """Send the results with which the agent has ended, if it has."""
+        if self.options.streams == EVENTS and self.result is not None and not self.result.interruptions:
+            self.send_results(one.raw_item for one in self.result.new_items)
 
     def expect_runner(self) -> None:
         """Claim the next `Runner.run` of the agent."""
@@ -136,7 +160,9 @@ class Scope:
         if call.is_broken:
             return Outcome(True, call.arguments)
         was_unasked = call.id in self.options.allowed_ids and may_hold(policy, call.tool)
-        return await self._decide(policy, call, execution, is_guarded=False, was_unasked=was_unasked)
+        return await self._decide(
+            policy, call, self.record_of(call), execution, is_guarded=False, was_unasked=was_unasked
+        )
 
     async def settle(self, state: RunState[Any]) -> None:
         """Approve or reject all calls at which the SDK has stopped."""
@@ -170,7 +196,9 @@ class Scope:
             return steps or host_records(call.id)
 
         was_unasked = isinstance(rule_for(policy, call.tool, call.arguments), Allow)
-        decision = await self._decide(policy, call, execution, is_guarded=True, was_unasked=was_unasked)
+        decision = await self._decide(
+            policy, call, owner.record_of(call), execution, is_guarded=True, was_unasked=was_unasked
+        )
         if decision.allowed:
             for step_call in step_calls:
                 owner.grant(call.tool, step_call, decision)
@@ -180,6 +208,7 @@ class Scope:
         self,
         policy: Policy,
         call: ToolCall,
+        record: CallRecord,
         execution: Callable[[], list[Recorded]],
         *,
         is_guarded: bool,
@@ -197,7 +226,8 @@ class Scope:
             return History(host_records(key), execution(), step_records(self.step_name("model", None), None))
 
         rule = current_rule(policy, call.tool, call.arguments, is_guarded=is_guarded)
-        decision = await decide(Verdict(policy, call.tool, call.arguments, rule, call.id, history), key, call.schema)
+        verdict = Verdict(policy, call.tool, call.arguments, rule, call.id, history, record)
+        decision = await decide(verdict, key, call.schema)
         assert decision is not None  # in a workflow, there are people
         if decision.allowed and (is_guarded or may_hold(policy, call.tool)):
             self.options.allowed_ids.add(call.id)

@@ -13,7 +13,15 @@ from agents.memory import is_openai_responses_compaction_aware_session
 from pydantic_core import to_jsonable_python
 
 from osprotocol._runtime.replay import STOPPED_TURN
-from osprotocol.agents._hosted import INTERRUPTED, as_step, has_steps, keeps_stopped_turn, warn
+from osprotocol.agents._hosted import (
+    INTERRUPTED,
+    as_step,
+    has_steps,
+    keeps_stopped_turn,
+    warn,
+    warn_of_calls,
+    without_warning,
+)
 from osprotocol.agents._openai.proxies import Proxy, awaited
 from osprotocol.agents._openai.scope import Scope
 from osprotocol.context import Context, current_context, current_step
@@ -38,6 +46,13 @@ def problem_of(session: Session) -> str | None:
                 "would begin another conversation after a restart; create one in a step, and pass its conversation_id"
             )
     return None
+
+
+def watch(session: Session) -> None:
+    """Warn from now on if the workflow's own code changes a session."""
+    for name in _METHODS[1:]:
+        text = f"session.{name}() in the workflow's own code is not durable, so each replay repeats it"
+        warn_of_calls(session, name, f"{text}; call it in a step")
 
 
 async def save_stopped(scope: Scope, session: Session | None) -> None:
@@ -78,7 +93,7 @@ class SessionInSteps(Proxy):
 
         @functools.wraps(found)  # by the signature, the SDK decides whether it passes its context
         async def method(*args: Any, **kwargs: Any) -> Any:
-            call = functools.partial(found, *args, **kwargs)
+            call = functools.partial(without_warning(found), *args, **kwargs)
             return await (self._read(call) if name == "get_items" else self._write(name, call))
 
         return method

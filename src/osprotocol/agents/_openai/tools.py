@@ -48,10 +48,10 @@ from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._openai.guardrails import objection_to
 from osprotocol.agents._openai.models import dump_usage, load_usage
 from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
-from osprotocol.agents._streaming import send_result
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InvalidOptionError
@@ -80,6 +80,8 @@ def install() -> None:
 def _output_item(make: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
     """What the model and the session get of an output. Hooks, guardrails and the result see it without a notice."""
     item, current = make(*args, **options), current_scope()
+    if current is not None and len(args) > 1:  # now past its guardrails
+        current.outputs.setdefault(item["call_id"], args[1])
     if current is not None and (notice := current.notices.pop(item["call_id"], "")):
         first: Any = notice if isinstance(item["output"], str) else [{"type": "input_text", "text": notice}]
         item["output"] = first + item["output"]
@@ -119,23 +121,21 @@ class _ToolStep(StepCodec[_Outcome]):
         report: the last error of the tool that the model is to be told of, and in which words.
     """
 
-    def __init__(
-        self, scope: Scope, tool: str, call: str, context: RunContextWrapper[Any], *, is_guarded: bool = False
-    ) -> None:
-        self.name = scope.step_name(tool, call)
-        self.settings = settings_of(scope.options.tools, tool)
+    def __init__(self, scope: Scope, call: ToolCall, context: RunContextWrapper[Any]) -> None:
+        self.name = scope.step_name(call.tool, call.id)
+        self.settings = settings_of(scope.options.tools, call.tool)
         self.report: tuple[Exception, Any] | None = None
-        # A guardrail may replace the output, so the model's next step sends it.
-        self._call, self._open_calls = call, {} if is_guarded else scope.open_calls
-        self._context = context
+        self._call, self._record, self._context = call.id, scope.record_of(call), context
+        self._transcript = scope.transcript
 
     def records(self) -> list[Recorded]:
         return step_records(self.name, self._call)
 
-    async def run(self, body: Callable[[], Any]) -> Any:
+    async def run(self, body: Callable[[], Any], *, is_filtered: bool = False) -> Any:
         context = self._context
 
         async def measured() -> _Outcome:
+            self._record.keep_key(current_step().idempotency_key)
             if not isinstance(context, ToolContext):
                 return await awaited(body()), {}
             # Each call has its own ToolContext, but agents that run beside it add to the same Usage.
@@ -146,20 +146,15 @@ class _ToolStep(StepCodec[_Outcome]):
             finally:
                 context.usage = usage
 
-        async def sent() -> _Outcome:
-            outcome = await measured()
-            if self._call in self._open_calls:
-                send_result(current_step(), self._call, self._open_calls[self._call], outcome[0])
-            return outcome
-
         shared = {"context": context.context}
         try:
             output, added = await as_step(
-                self.name, self._call, sent, codec=self, settings=self.settings, raises=(Exception,), shared=shared
+                self.name, self._call, measured, codec=self, settings=self.settings, raises=(Exception,), shared=shared
             )
         except _Reported as reported:
             return reported.args[0]
-        self._open_calls.pop(self._call, None)
+        if self._record.key is None and not is_filtered:
+            self._transcript.skip_result(self._call)
         if added:
             entries = context.usage.request_usage_entries[:]
             context.usage.add(more := load_usage(added))
@@ -244,8 +239,11 @@ class _FunctionInSteps(Proxy):
         tool = self._owner
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
         agent = _agent_of(tool)
-        step = _ToolStep(self._scope, tool.name, call.id, context, is_guarded=bool(tool.tool_output_guardrails))
-        decision = await self._scope.permit(call, step.records if agent is None else partial(host_records, call.id))
+        step = _ToolStep(self._scope, call, context)
+        execution = step.records if agent is None else partial(host_records, call.id)
+        decision = await self._scope.permit(call, execution)
+        if decision.allowed and (objection := objection_to(self._scope, call, execution)) is not None:
+            decision = Outcome(False, call.arguments, objection)
         if decision.arguments != call.arguments:
             text, self._scope.notices[call.id] = json.dumps(decision.arguments), decision.notice
         if not decision.allowed:
@@ -253,7 +251,10 @@ class _FunctionInSteps(Proxy):
         elif agent is not None:
             return await self._run_agent(agent, context, text, decision)
         else:
-            output = await step.run(lambda: self._invoke(step, _with_arguments(context, text), text))
+            is_filtered = bool(tool.tool_output_guardrails)
+            output = await step.run(
+                lambda: self._invoke(step, _with_arguments(context, text), text), is_filtered=is_filtered
+            )
         if not tool.tool_output_guardrails:  # or else the model may not be meant to see it
             self._scope.outputs[call.id] = output
         return await _past_the_schema(tool, context, output, is_denied=not decision.allowed)
@@ -275,6 +276,7 @@ class _FunctionInSteps(Proxy):
             return await self._target(context, text)
 
         output = await current_context().host(run(), key=context.tool_call_id)
+        inner.finish()
         if inner.result is not None and inner.result.interruptions:
             outer.interrupted[key] = inner
             outer.grant(*key, decision)  # the SDK calls the tool again to continue
@@ -353,9 +355,9 @@ class _LocalInSteps(Proxy):
         body: Callable[[], Any],
         denied: Callable[[str], Any] = str,
     ) -> Any:
-        name = self._owner.name
-        step = _ToolStep(self._scope, name, id, context)
-        decision = await self._scope.permit(ToolCall(name, id, arguments), step.records)
+        call = ToolCall(self._owner.name, id, arguments)
+        step = _ToolStep(self._scope, call, context)
+        decision = await self._scope.permit(call, step.records)
         return await step.run(body) if decision.allowed else denied(decision.notice)
 
 
