@@ -10,8 +10,12 @@ from osprotocol._foundation.extras import require_extra
 
 require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
-from pydantic_ai.agent import EventStreamHandler, ModelRequestNode
+from functools import partial
+
+from pydantic_ai.agent import AbstractAgent, CallToolsNode, EventStreamHandler, ModelRequestNode
 from pydantic_ai.capabilities import (
+    AbstractCapability,
+    CombinedCapability,
     RawOutput,
     ValidatedToolArgs,
     WrapOutputProcessHandler,
@@ -33,6 +37,7 @@ from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResu
 from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
 
 from osprotocol._foundation.clock import SystemClock, to_datetime
+from osprotocol.agents._calls import Response
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import (
     StepSettings,
@@ -43,15 +48,18 @@ from osprotocol.agents._hosted import (
     label_of,
     running_step,
     setting,
+    step_name,
     workflow_context,
 )
 from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
-from osprotocol.agents._pydantic_ai.model import AskedInStep
+from osprotocol.agents._pydantic_ai.model import AskedInStep, results_in, said_in
+from osprotocol.agents._pydantic_ai.outermost import Outermost
 from osprotocol.agents._pydantic_ai.outputs import kind_in
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, mark_unknown_outcomes, run_of
-from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, leave_function_step
+from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, guards_of, leave_function_step
 from osprotocol.agents._pydantic_ai.values import WithTypes
-from osprotocol.agents._streaming import EVENTS, Stream, open_calls
+from osprotocol.agents._streaming import Stream
+from osprotocol.agents._transcript import Transcript
 from osprotocol.agents.policy import Policy
 from osprotocol.context import current_context
 
@@ -105,6 +113,9 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     def in_durable_context(self) -> bool:
         return is_hosted()
 
+    def for_agent(self, agent: AbstractAgent[AgentDepsT, Any]) -> AbstractCapability[AgentDepsT]:
+        return CombinedCapability([Outermost(), super().for_agent(agent)])
+
     def get_durable_operation_backend(self) -> Steps:
         return Steps(self.name, *self._settings)
 
@@ -116,24 +127,47 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         label = ctx.run_id or ""
         if workflow_context() is not None:
             label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
-        current_run.set(AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal()))
-        with replay_scope():
-            result = await super().wrap_run(ctx, handler=handler)
-        add_notices(run_of(ctx), result.all_messages())
+        run = AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())
+        run.transcript = transcript = Transcript(self._streams, self.name)
+        run.hides_tokens = bool(self._streams) and any(map(_filters_stream, ctx.capabilities.values()))
+        current_run.set(run)
+        try:
+            with replay_scope():
+                result = await super().wrap_run(ctx, handler=handler)
+        except BaseException as error:
+            if isinstance(error, Exception):
+                transcript.settle(None)
+            transcript.send_results((*results_in(ctx.messages), *run.results.items()))
+            raise
+        add_notices(run, result.all_messages())
+        transcript.settle(said_in(result.response) if transcript.unsettled else None)
+        transcript.send_results(results_in(result.all_messages()))
         return result
 
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
+        run = run_of(ctx)
         if isinstance(node, ModelRequestNode):
-            add_notices(run_of(ctx), [node.request])
+            add_notices(run, [node.request])
             mark_unknown_outcomes([*ctx.messages, node.request])
+            last = ctx.messages[-1] if run.transcript.unsettled and ctx.messages else None
+            run.transcript.settle(said_in(last) if isinstance(last, ModelResponse) else None)
+        elif isinstance(node, CallToolsNode):
+            said = said_in(node.model_response)
+            run.calls.block_all_but(said.calls)
+            if self._streams and ctx.run_step and not run.transcript.unsettled:  # a hook has answered for the model
+                run.transcript.draft((step_name(f"{self.name}.model"), f"{run.label}/{ctx.run_step}"))
+            run.transcript.settle(said)
         return await super().before_node_run(ctx, node=node)
 
     async def after_model_request(
         self, ctx: RunContext[AgentDepsT], *, request_context: ModelRequestContext, response: ModelResponse
     ) -> ModelResponse:
         self._approvals.match_journal(ctx, response.tool_calls)
-        if self._streams == EVENTS:
-            open_calls().update((call.tool_call_id, call.tool_name) for call in response.tool_calls)
+        run, said = run_of(ctx), said_in(response)
+        run.calls, run.results = Response([run.label, ctx.run_step], said.calls), {}
+        for draft in run.transcript.unsettled[-1:]:
+            if draft.step is None and not run.hides_tokens:
+                draft.assume(said)
         return await super().after_model_request(ctx, request_context=request_context, response=response)
 
     def get_default_run_id(self) -> str | None:
@@ -157,7 +191,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
 
     def get_wrapper_model(self, model: Model) -> Model | None:
         step = running_step()
-        return None if step is None else AskedInStep(model, step, streams=self._streams)
+        return None if step is None else AskedInStep(model, step, current_run.get() or AgentRun())
 
     async def wrap_tool_execute(
         self,
@@ -170,11 +204,15 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     ) -> Any:
         await self._approvals.check(ctx, call, tool_def, args)
         with setting(called_tool, call.tool_name):
-            result = super().wrap_tool_execute(ctx, call=call, tool_def=tool_def, args=args, handler=handler)
+            run = partial(super().wrap_tool_execute, ctx, call=call, tool_def=tool_def, args=args, handler=handler)
             if tool_def.durable is not False or not self.in_durable_context:
-                return await result
-            # Its steps, for example those of another agent, must not be taken for those of another call.
-            return await current_context().host(result, key=f"{run_of(ctx).label} {call.tool_call_id}")
+                return await run()
+
+            async def hosted() -> Any:  # its steps, such as another agent's, must not be taken for another call's
+                return await current_context().host(run(), key=f"{run_of(ctx).label} {call.tool_call_id}")
+
+            guards = guards_of(ctx)
+            return await (hosted() if guards is None else guards.make_try("hosted", hosted, guards.dump))
 
     async def before_tool_execute(
         self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: ValidatedToolArgs
@@ -228,6 +266,10 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         tools = self._settings[1]
         settings = next((tools[one] for one in (tool, output_context.function_name) if one and one in tools), None)
         return await self.get_durable_operation_backend().call_function(ctx, name, lambda: handler(allowed), settings)
+
+
+def _filters_stream(capability: AbstractCapability[Any]) -> bool:
+    return capability.has_wrap_run_event_stream and not isinstance(capability, Durable)
 
 
 def _content_of(ctx: RunContext[Any]) -> list[Any]:

@@ -25,7 +25,8 @@ from osprotocol._lifecycle.schema import problems_in, problems_of
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, current_rule, decide, may_hold, stop_if_removed
 from osprotocol.agents._hosted import host_records, is_hosted_recorded, is_replaying, step_records
 from osprotocol.agents._pydantic_ai.outputs import function_of
-from osprotocol.agents._pydantic_ai.run import AgentRun, run_of
+from osprotocol.agents._pydantic_ai.run import AgentRun, call_of, run_of
+from osprotocol.agents._pydantic_ai.steps import guards_of
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
 
@@ -64,8 +65,9 @@ class Approvals:
             ToolFailed: something else has approved the call, and the policy does not.
         """
         policy, run, which = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
-        if which in run.decided:
-            return
+        is_repeated = (guards := guards_of(ctx)) is not None and guards.repeats(_as_json(args))
+        if which in run.decided or is_repeated:
+            return  # people have decided, perhaps before an earlier try
         is_named = callable(policy) or (ctx.tool_call_approved and (call.tool_name in policy or "*" in policy))
         if callable(policy) and run.is_from_release and not ctx.tool_call_approved:
             raise ApprovalRequired  # releases held every call, and their journals have the steps in that order
@@ -84,6 +86,8 @@ class Approvals:
     async def confirm(self, ctx: RunContext[Any], call: ToolCallPart, args: dict[str, Any]) -> None:
         """Ask again if another capability has changed an approved argument. The tool's own types may convert it."""
         run, tool, id = run_of(ctx), call.tool_name, call.tool_call_id
+        if (guards := guards_of(ctx)) is not None:
+            guards.arguments = _as_json(args)
         if (decided := run.decided.pop((ctx.run_step, id, tool), None)) is None:
             return
         (first, approved), actual = decided, _as_json(args)
@@ -113,7 +117,8 @@ class Approvals:
         rule, key = current_rule(policy, name, arguments, is_guarded=is_guarded), _key(run, call)
         if run.is_from_release and isinstance(rule, Ask) and run.has_gone_on() and not is_hosted_recorded(key):
             rule = Allow()  # the release made the call without a request, and perhaps without a step
-        return Verdict(policy, name, arguments, rule, key, lambda _: self._history(run, name, id))
+        record = run.calls.find(call_of(call)) if (guards := guards_of(ctx)) is None else guards.record
+        return Verdict(policy, name, arguments, rule, key, lambda _: self._history(run, name, id), record)
 
     def _history(self, run: AgentRun, tool: str, call: str | None, key: str | None = None) -> History:
         """A step has the name of its tool without the prefixes of toolsets. One that is not durable is hosted."""

@@ -6,11 +6,13 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
-from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolReturnPart
+from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolCallPart, ToolReturnPart
 from pydantic_ai.tools import RunContext
 
 from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol.agents._calls import Call, Response
 from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
+from osprotocol.agents._transcript import Transcript
 from osprotocol.agents._verdicts import Verdict
 
 
@@ -29,6 +31,10 @@ class AgentRun:
         marked: the tools that require an approval only because of the policy.
         notices: by the id of a call, what the model has yet to be told about it.
         output_kind: which member of a union of outputs the model has picked in its last text.
+        calls: the records of the calls in the model's latest response.
+        results: by id, what those calls have returned.
+        transcript: what the stream has of the run.
+        hides_tokens: a capability filters Pydantic AI's own stream, so ours gets only whole responses.
     """
 
     id: str | None = None
@@ -41,6 +47,10 @@ class AgentRun:
     marked: set[str] = field(default_factory=set)
     notices: dict[str | None, str] = field(default_factory=dict)
     output_kind: str | None = None
+    calls: Response = field(default_factory=Response)
+    transcript: Transcript = field(default_factory=Transcript)
+    results: dict[str, Any] = field(default_factory=dict)
+    hides_tokens: bool = False
 
     def has_gone_on(self) -> bool:
         """Whether the journal has the next request to the model."""
@@ -68,6 +78,11 @@ def run_of(ctx: RunContext[Any]) -> AgentRun:
     if run is not None and run.id == ctx.run_id:
         return run
     return AgentRun(ctx.run_id, ctx.run_id, ctx.deps)  # its toolsets are prepared before it begins
+
+
+def call_of(part: ToolCallPart) -> Call:
+    """A call in the form that all adapters share."""
+    return Call(part.tool_call_id, part.tool_name, part.args)
 
 
 def mark_unknown_outcomes(messages: list[ModelMessage]) -> None:

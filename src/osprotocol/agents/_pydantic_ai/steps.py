@@ -24,17 +24,35 @@ from pydantic_ai.durable_exec import (
     durable_unit_scope,
     record_durable_unit,
 )
-from pydantic_ai.exceptions import ApprovalRequired, CallDeferred, ModelRetry, ToolFailed, ToolRetryError, UserError
+from pydantic_ai.exceptions import (
+    ApprovalRequired,
+    CallDeferred,
+    ModelRetry,
+    SkipToolExecution,
+    ToolFailed,
+    ToolFailedError,
+    ToolRetryError,
+    UserError,
+)
 from pydantic_ai.tools import RunContext
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
-from osprotocol.agents._hosted import StepSettings, as_step, name_without_suffix, settings_of, warn
+from osprotocol.agents._calls import BLOCKED, CallRecord
+from osprotocol.agents._guards import Guards
+from osprotocol.agents._hosted import (
+    StepSettings,
+    as_step,
+    name_without_suffix,
+    record_of,
+    settings_of,
+    step_records,
+    warn,
+)
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._pydantic_ai.context import ContextChanges
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai.values import AsJson
-from osprotocol.agents._streaming import open_calls, send_result
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
@@ -96,17 +114,17 @@ class Steps(CallableOperationBackend[StepSettings]):
                 return answer | {_FORMAT: 1}
 
             deps = run.deps if operation_id.streaming else None  # a handler of its events runs in the step
+            recorded = record_of(name, call) if run.transcript.stream else None
+            drafts = run.transcript.unsettled[:]
             answer = dict(await _step(name, call, ask, config, deps))
+            if recorded is not None and run.transcript.unsettled == drafts:
+                run.transcript.replayed(recorded)
             run.model_step, run.is_from_release = name, answer.pop(_FORMAT, None) is None
             return answer
         # Pydantic AI itself stores the usage of a capability's operation.
         changes = ContextChanges(ctx) if ctx is not None and isinstance(operation_id, ToolsetCallToolId) else None
-        if ctx is not None and changes is not None and ctx.tool_call_id in open_calls():
-            id = ctx.tool_call_id
-            stored = await _step(name, call, partial(_sending_result, id, body), config, run.deps, changes)
-            if stored.get("kind") in _RETURNS:
-                open_calls().pop(id, None)
-            return stored
+        if ctx is not None and changes is not None:
+            return await _tool_step(ctx, name, call, body, config, changes)
         return await _step(name, call, body, config, run.deps, changes, content=run.label if ctx is None else None)
 
     async def call_function(
@@ -123,7 +141,7 @@ class Steps(CallableOperationBackend[StepSettings]):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         attempt, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
-        stored = await _step(step, call, attempt.outcome, settings or self._settings(name), run.deps, changes)
+        stored = await _tool_step(ctx, step, call, attempt.outcome, settings or self._settings(name), changes)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
@@ -141,14 +159,69 @@ class Steps(CallableOperationBackend[StepSettings]):
         return current_step().attempt
 
 
-async def _sending_result(id: str, body: Callable[[], Awaitable[Any]]) -> Any:
-    stored = await body()
-    if stored.get("kind") in _RETURNS:
-        result = stored["result"]
-        is_wrapped = (
-            stored["kind"] == "tool_return" and isinstance(result, dict) and result.get("kind") == "tool-return"
-        )
-        send_result(current_step(), id, called_tool.get(), result["return_value"] if is_wrapped else result)
+class ToolGuards(Guards):
+    """The capabilities and wrapping toolsets around a call.
+
+    Attributes:
+        ctx: of the call.
+        arguments: of its next try.
+    """
+
+    signals = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
+
+    def __init__(self, record: CallRecord, ctx: RunContext[Any]) -> None:
+        super().__init__(record, ctx.tool_name or "", "approved" * ctx.tool_call_approved)
+        self.ctx = ctx
+        self.arguments: Any = None
+        self._checked: tuple[Any, int] = None, 0
+
+    def repeats(self, arguments: Any) -> bool:
+        """Whether the policy has just allowed a try with these arguments. Release 0.3.0 asked about each."""
+        (earlier, tries), self._checked = self._checked, (arguments, len(self._tries))
+        return earlier == arguments and tries < len(self._tries) and self.record.key is not None
+
+    async def replay(self, label: str, answer: Any) -> None:
+        async def block() -> None:  # for an interrupted step that a person retries
+            raise ToolFailed(BLOCKED)
+
+        ctx = self.ctx
+        if step_records(label, call := [[run_of(ctx).label, ctx.tool_call_id]]):
+            stored = await _tool_step(ctx, label, call, block, {}, ContextChanges(ctx))
+            ctx.usage.tool_calls += "result" in stored
+
+
+tool_guards: ContextVar[ToolGuards | None] = ContextVar("osprotocol_pydantic_ai_guards", default=None)
+
+
+def guards_of(ctx: RunContext[Any]) -> ToolGuards | None:
+    """Those of the call that a context belongs to."""
+    found = tool_guards.get()
+    is_own = found is not None and (found.ctx.run_id, found.ctx.tool_call_id) == (ctx.run_id, ctx.tool_call_id)
+    return found if is_own else None
+
+
+async def _tool_step(
+    ctx: RunContext[Any],
+    name: str,
+    call: object,
+    body: Callable[[], Awaitable[Any]],
+    settings: StepSettings,
+    changes: ContextChanges,
+) -> Any:
+    """One try of a call."""
+    run, guards = run_of(ctx), guards_of(ctx)
+    if guards is None:
+        return await _step(name, call, body, settings, run.deps, changes)
+    enter = guards.next_key(name, guards.arguments)
+
+    async def keyed() -> Any:
+        enter()
+        return await body()
+
+    step = partial(_step, name, call, keyed, settings, run.deps, changes)
+    stored = await guards.make_try(name, step, lambda one: one.get("result", one) if isinstance(one, dict) else one)
+    if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURNS:
+        run.transcript.skip_result(ctx.tool_call_id)
     return stored
 
 

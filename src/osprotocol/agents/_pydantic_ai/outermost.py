@@ -1,0 +1,47 @@
+"""`Outermost`: the part of `Durable` that sees calls and responses as all other capabilities have left them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from pydantic_ai.capabilities import AbstractCapability, CapabilityOrdering, ValidatedToolArgs, WrapToolExecuteHandler
+from pydantic_ai.exceptions import ApprovalRequired, ToolFailed
+from pydantic_ai.messages import ToolCallPart, ToolReturn
+from pydantic_ai.tools import RunContext, ToolDefinition
+
+from osprotocol.agents._hosted import is_hosted, setting
+from osprotocol.agents._pydantic_ai.run import call_of, run_of
+from osprotocol.agents._pydantic_ai.steps import ToolGuards, tool_guards
+
+
+@dataclass
+class Outermost(AbstractCapability[Any]):
+    """Gives each call its record. `Durable` itself must be the innermost capability."""
+
+    def get_ordering(self) -> CapabilityOrdering:
+        return CapabilityOrdering(position="outermost")
+
+    async def wrap_tool_execute(
+        self,
+        ctx: RunContext[Any],
+        *,
+        call: ToolCallPart,
+        tool_def: ToolDefinition,
+        args: ValidatedToolArgs,
+        handler: WrapToolExecuteHandler,
+    ) -> Any:
+        run = run_of(ctx)
+        if not is_hosted() or run.is_from_release:
+            return await handler(args)
+        record = run.calls.take(call_of(call))
+        if "blocked" in record.fields:
+            raise ToolFailed(record.fields["blocked"])
+        try:
+            with setting(tool_guards, guards := ToolGuards(record, ctx)):
+                result = await guards.run(lambda: handler(args))
+        except ApprovalRequired:
+            run.calls.put_back(call_of(call), record)
+            raise
+        run.results[call.tool_call_id] = result.return_value if isinstance(result, ToolReturn) else result
+        return result
