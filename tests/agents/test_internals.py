@@ -115,9 +115,7 @@ async def check_failure(code, package, what):
             await (await flow.start()).result
 
 
-@pytest.mark.parametrize(
-    "key", [config.CALL, config.SEND, config.SCRATCHPAD, config.RUNTIME, "langgraph_path", "resume"]
-)
+@pytest.mark.parametrize("key", [config.CALL, config.SEND, config.SCRATCHPAD, "langgraph_path", "resume"])
 async def test_no_node_runs_without_a_part_of_its_config(key, monkeypatch):
     runner, effects = import_module("langgraph.pregel._runner"), []
 

@@ -189,9 +189,3 @@ class Verdict:
 def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:
     """Return the payload of the request about a call."""
     return {"tool": tool, "arguments": arguments} | ({"rest_of_run": False} if rule.rest_of_run else {})
-
-
-def may_have_verdicts() -> bool:
-    """Return False if the run that executes here certainly has none."""
-    attempt = executing_attempt.get()
-    return attempt is not None and bool(attempt.replay.patches)

@@ -12,6 +12,8 @@ from osprotocol._foundation.extras import require_extra
 
 require_extra("langchain", "osprotocol.agents.langchain")
 
+import copy
+
 from langchain.agents.middleware import AgentMiddleware, ModelRequest, ModelResponse, ToolCallRequest
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.messages import ToolMessage
@@ -23,6 +25,7 @@ from langgraph.types import Command
 from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 
+from osprotocol.agents._calls import CallRecord, has_lone_verdicts
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, decide, edit_notice, stop_if_removed
 from osprotocol.agents._hosted import (
     StepSettings,
@@ -34,14 +37,16 @@ from osprotocol.agents._hosted import (
     step_records,
     workflow_context,
 )
+from osprotocol.agents._langchain.agents import current_turn
 from osprotocol.agents._langchain.graphs import install
+from osprotocol.agents._langchain.guards import Allowed, ToolGuards, allowed, label_of, refusal, tool_guards
 from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._langgraph.stopping import note_result
-from osprotocol.agents._streaming import EVENTS, Stream, open_calls
-from osprotocol.agents._verdicts import History, Verdict, may_have_verdicts
-from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
+from osprotocol.agents._streaming import Stream
+from osprotocol.agents._verdicts import History, Verdict
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 from osprotocol.errors import WorkflowDefinitionError
 
 __all__ = ["Durable", "durable_model"]
@@ -77,7 +82,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         stream: Stream = False,
     ) -> None:
         super().__init__()
-        self._policy = policy
+        self._policy, self._rules = policy, ALLOW_ALL if policy is None else policy
         self._model_settings = model or StepSettings()
         self._tool_settings = tools or {}
         self._agents = frozenset(agents)
@@ -92,6 +97,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def awrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
     ) -> ModelResponse[Any]:
+        if (turn := current_turn.get()) is not None:
+            turn.join(self, self._streams)
         if workflow_context() is None:
             model = with_steps(request.model, self._streams, self._model_settings)
         else:  # only the answer is stored: what the agent and other middleware make of it, they make again
@@ -99,8 +106,6 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         response = await handler(request.override(model=model))
         if workflow_context() is not None:
             note_result(get_config(), response.result)
-        for message in response.result if self._streams == EVENTS else ():
-            open_calls().update((call["id"], call["name"]) for call in getattr(message, "tool_calls", ()))
         return response
 
     def wrap_tool_call(self, request: ToolCallRequest, handler: Callable[[ToolCallRequest], Result]) -> Result:
@@ -109,38 +114,76 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         rule = Allow() if self._policy is None else rule_for(self._policy, name, arguments)
         if isinstance(rule, Ask):
             raise _nobody_to_ask(name)
-        return _refusal(request, rule.reason) if isinstance(rule, Deny) else handler(request)
+        return refusal(request, rule.reason) if isinstance(rule, Deny) else handler(request)
 
     async def awrap_tool_call(self, request: ToolCallRequest, handler: Handler) -> Result:
+        if (turn := current_turn.get()) is not None:
+            turn.join(self, self._streams)
+        guards = None if workflow_context() is None else tool_guards.get()
+        if guards is None:
+            return await self._try(request, handler, None)
+        guards.durable = self
+        return await guards.make_try(label_of(request), partial(self._try, request, handler, guards), guards.dump)
+
+    async def _try(self, request: ToolCallRequest, handler: Handler, guards: ToolGuards | None) -> Result:
         context, call, notice, old_notice = workflow_context(), request.tool_call, "", ""
-        name = call["name"]
+        name, record = call["name"], CallRecord() if guards is None else guards.record
         content = None if context is None else [name, call["args"], content_of(request.state["messages"])]
         history = partial(self._history, request, content)
-        if request.tool is None:
+        if request.tool is None and not self._holds_unknown(call, handler, guards):
             stop_if_removed(name, call["args"], history(call["args"]))
-            return await handler(request)  # tells the model that there is no such tool
-        if self._policy is not None or may_have_verdicts() or host_records(call["id"], content):
-            policy = ALLOW_ALL if self._policy is None else self._policy
-            with about(content):
-                outcome, arguments = await _decision(policy, request, handler, history)
+            with setting(allowed, Allowed(set(), None)):
+                return await handler(request)  # tells the model that there is no such tool
+        seen = Allowed({name, name if request.tool is None else request.tool.name}, copy.copy(call["args"]))
+        if (
+            self._policy is not None
+            or "verdicts" in record.fields
+            or has_lone_verdicts()
+            or host_records(call["id"], content)
+        ):
+            label = label_of(request)
+            # One decision covers all tries. Release 0.3.0, which stored no key, asked about each.
+            if label not in record.decisions or (record.key is None and history(call["args"]).questions):
+                with about(content), setting(allowed, seen._replace(is_approved=True)):
+                    record.decisions[label] = await _decision(self._rules, request, handler, history, record)
+            outcome, arguments = record.decisions[label]
             if not isinstance(outcome, Outcome):
                 return outcome
             if not outcome.allowed:
-                return _refusal(request, outcome.notice)
+                return refusal(request, outcome.notice)
+            seen = seen._replace(is_approved=outcome.was_asked)
             if outcome.arguments != arguments:
                 notice = outcome.notice
                 old_notice = edit_notice(outcome.by, outcome.arguments)
                 request = request.override(tool_call={**call, "args": outcome.arguments})
         if context is None:
             return await handler(request)
-        if name in self._agents:
-            with about(content):
-                result = await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
-        else:
-            result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content)
-            if isinstance(result, ToolMessage) and isinstance(result.content, str):
-                notice = old_notice  # releases up to 0.2.0 told the model in this case alone
-        return note_result(request.runtime.config, _with_notice(result, call["id"], notice) if notice else result)
+        arguments = request.tool_call["args"]
+        if guards is not None and guards.stops(lambda: history(arguments).execution):
+            return refusal(request, record.fields["blocked"])
+        with setting(allowed, seen):
+            if name in self._agents:
+                with about(content):
+                    result = await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
+            else:
+                enter = (record.next_try if guards is None else guards.next_key)(name, arguments)
+                result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content, enter)
+                if isinstance(result, ToolMessage) and isinstance(result.content, str):
+                    notice = old_notice  # releases up to 0.2.0 told the model in this case alone
+                if record.key is None and (turn := current_turn.get()) is not None:
+                    turn.transcript.skip_result(call["id"])
+        return _with_notice(result, call["id"], notice) if notice else result
+
+    def _holds_unknown(self, call: Any, handler: Handler, guards: ToolGuards | None) -> bool:
+        """Whether the policy must decide about a tool that the agent lacks, since later middleware may supply it."""
+        if guards is not None and handler == guards.execute:
+            return False
+        if guards is not None and any(
+            "ask" in one or "deny" in one for one in guards.record.fields.get("verdicts", {}).values()
+        ):
+            return True
+        is_held = not isinstance(rule_for(self._rules, call["name"], call["args"]), Allow)
+        return is_held and (guards is not None or names(self._rules, call["name"], call["args"]))
 
     def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> History:
         name, id = request.tool_call["name"], request.tool_call["id"]
@@ -165,10 +208,15 @@ def _with_notice(result: Any, call: str, notice: str) -> Any:
 
 
 async def _decision(
-    policy: Policy, request: ToolCallRequest, handler: Handler, history: Callable[[dict[str, Any]], History]
+    policy: Policy,
+    request: ToolCallRequest,
+    handler: Handler,
+    history: Callable[[dict[str, Any]], History],
+    record: CallRecord,
 ) -> tuple[Outcome | Result, Any]:
     """The decision about a call, and the arguments that it is about. Or LangChain's answer to invalid arguments."""
-    call, model = request.tool_call, request.tool.tool_call_schema
+    call = request.tool_call
+    model: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
     name, arguments, is_valid = call["name"], call["args"], True
     if not _fits(model, arguments) and not is_old_journal():  # earlier releases decided about them as they were
         try:
@@ -183,13 +231,14 @@ async def _decision(
         rule_for(policy, name, arguments),
         [answer, call["id"]],
         lambda approved: history(call["args"] if approved == arguments else approved),
+        record if record.is_durable else None,
     )
     schema = None
     if isinstance(verdict.rule, Ask):
         if is_valid:
             schema = model if isinstance(model, dict) else model.model_json_schema()
-        elif (refusal := await _validate(request, handler)) is not None:
-            return refusal, arguments
+        elif (problem := await _validate(request, handler)) is not None:
+            return problem, arguments
     outcome = await decide(verdict, call["id"], schema)
     if outcome is None:
         raise _nobody_to_ask(name)
@@ -261,8 +310,3 @@ async def _guarded(agents: frozenset[str], handler: Handler, request: ToolCallRe
 def _nobody_to_ask(tool: str) -> WorkflowDefinitionError:
     advice = "run the agent with ctx.host, and name the tools that run agents in Durable(agents=[...])"
     return WorkflowDefinitionError(tool, f"needs an approval, but nobody can be asked here; {advice}")
-
-
-def _refusal(request: ToolCallRequest, reason: str) -> ToolMessage:
-    call = request.tool_call
-    return ToolMessage(reason, tool_call_id=call["id"], name=call["name"], status="error")

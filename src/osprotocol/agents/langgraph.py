@@ -22,6 +22,7 @@ from osprotocol.agents._hosted import about, as_first_seen
 from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
 from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
 from osprotocol.agents._langgraph.nodes import Rewriter
+from osprotocol.agents._langgraph.sending import GraphTranscript
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun
 from osprotocol.agents._langgraph.stopping import save_stopped
@@ -78,7 +79,9 @@ async def run_graph(
         problem = "must be 'values', since a replayed node streams nothing; use stream=, or current_step().send"
         raise InvalidOptionError("run_graph.stream_mode", problem)
     rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
-    run = GraphRun(frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once), stream)
+    run = GraphRun(
+        frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once), GraphTranscript(stream)
+    )
     rewriter = Rewriter(run)
     durable = rewriter.graph(graph)
     if (unknown := run.at_most_once - rewriter.names) and not rewriter.has_entrypoint:
@@ -122,7 +125,13 @@ async def run_graph(
     with about(
         [graph.name, content_of_input(input), as_first_seen(options.get("context")), (config or {}).get("configurable")]
     ):
-        return await ctx.host(drive())
+        try:
+            output = await ctx.host(drive())
+        except BaseException:
+            run.transcript.stop()
+            raise
+    run.transcript.flush()
+    return output
 
 
 async def _following(graph: Pregel[Any, Any, Any, Any], config: RunnableConfig) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from langchain_core.messages import BaseMessage
 from langchain_core.outputs import ChatGeneration, ChatGenerationChunk, LLMResult
 from langchain_core.tracers import LangChainTracer, LogStreamCallbackHandler
 from langchain_core.tracers.context import register_configure_hook
+from langgraph.constants import TAG_NOSTREAM
 
 from osprotocol.agents._hosted import running_step, setting
 from osprotocol.agents._internals import require_internal
@@ -49,6 +50,11 @@ class Events(BaseCallbackHandler):
     def has_listeners(self) -> bool:
         """Whether a stream listens."""
         return bool(self._manager.handlers)
+
+    @property
+    def is_hidden(self) -> bool:
+        """Whether the call is kept from streams of messages."""
+        return TAG_NOSTREAM in self._manager.tags
 
     @contextmanager
     def recording(self, expose: Callable[[], None]) -> Iterator[None]:

@@ -8,8 +8,8 @@ it is: the call runs on a copy.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing, nullcontext
 from functools import cache, wraps
 from typing import Any
 
@@ -24,6 +24,7 @@ from langgraph.types import Command
 
 from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, wait_for_exposed, warn
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._langchain.agents import turn_of, with_turn
 from osprotocol.agents._langchain.model import content_of
 from osprotocol.agents._langgraph.answers import matching_nodes
 from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
@@ -67,6 +68,7 @@ class _Call:
             self.thread = Thread(graph.checkpointer, deltas_of(graph), self._content)
         saver = self.thread or self._scratch or graph.checkpointer
         self.graph = graph.copy({"checkpointer": saver, "store": graph.store and StepStore(graph.store)})
+        self.graph = with_turn(self.graph, self._content)
         self.graph.__dict__[_IS_COPY] = True
 
     def options(self, given: dict[str, Any]) -> dict[str, Any]:
@@ -180,7 +182,7 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
         given, thread = await call.prepared(input), call.thread
         while True:
             try:
-                async with aclosing(stream(call.graph, given, **call.options(options))) as source:
+                async with aclosing(in_turn(call.graph, given, **call.options(options))) as source:
                     async for chunk in source:
                         if thread is not None:
                             thread.suspend()
@@ -204,11 +206,19 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
             if (given := await call.ended()) is None:
                 return
 
+    async def in_turn(graph: Pregel, input: Any, config: Any, **options: Any) -> AsyncGenerator[Any]:
+        graph = graph if turn_of(graph) else with_turn(graph, content_of_input(input))
+        with turn.ending() if (turn := turn_of(graph)) else nullcontext():
+            async with aclosing(stream(graph, input, config, **options)) as source:
+                async for chunk in source:
+                    yield chunk
+
     @wraps(stream)
     async def astream(self: Pregel, input: Any, config: Any = None, **options: Any) -> AsyncIterator[Any]:
-        source = (
-            chunks(self, input, config, options) if _applies(self, config) else stream(self, input, config, **options)
-        )
+        if _applies(self, config):
+            source = chunks(self, input, config, options)
+        else:
+            source = (in_turn if is_hosted() or running_step() else stream)(self, input, config, **options)
         async with aclosing(source):  # type: ignore[type-var]
             async for chunk in source:
                 yield chunk

@@ -22,13 +22,14 @@ from osprotocol.agents._hosted import (
     as_step,
     exposing,
     is_old_journal,
+    record_of,
     running_step,
     setting,
     workflow_context,
 )
 from osprotocol.agents._langchain.events import Events, dump_result, load_result
 from osprotocol.agents._langchain.warnings import STORED
-from osprotocol.agents._langgraph.sending import Sender, sender
+from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, node_sender, said_in, sender
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import WithEffects
 from osprotocol.agents._streaming import Stream
@@ -202,6 +203,9 @@ async def _in_step(
             return await ask()
 
     model_name = getattr(model, "model_name", None) or getattr(model, "model", None)
+    content = [str(model_name), *map(content_of, messages)]
+    node = _node_sender(model)
+    recorded = None if node is None else record_of(name, call, content)
     try:
         with exposing() as expose:
             found = await as_step(
@@ -211,7 +215,7 @@ async def _in_step(
                 codec=WithEffects(events=events.stored),
                 settings=model.__dict__[_OPTIONS][1],
                 raises=(Exception,),
-                content=[str(model_name), *map(content_of, messages)],
+                content=content,
             )
     except Exception:
         if is_replayed:
@@ -219,7 +223,20 @@ async def _in_step(
         raise
     if is_replayed:
         await events.replay()
+        if node is not None and recorded is not None:
+            draft = node.transcript.replayed(recorded, node.drafts)
+            if isinstance(found, dict) and "generation_info" in found and not events.is_hidden:
+                draft.assume(said_in(load_result(found).generations[0][0].message))
     return found
+
+
+def _node_sender(model: Any) -> Sender | None:
+    """That of the agent's node that calls a model, if the model is to stream."""
+    stream, node = model.__dict__[_OPTIONS][0], node_sender.get()
+    if not stream or node is None:
+        return None
+    node.transcript.stream = node.transcript.stream or stream
+    return node
 
 
 @contextmanager
@@ -230,8 +247,8 @@ def _observed(model: Any) -> Iterator[None]:
         yield
         return
     stream, outer = model.__dict__[_OPTIONS][0], sender.get()
-    own = Sender(step, stream) if stream else None
-    with setting(sender, outer if outer is not None and outer.is_of_node else own), metering(step):
+    own = (_node_sender(model) or Sender(GraphTranscript(stream))) if stream else None
+    with setting(sender, outer if outer is not None and outer.is_step else own), metering(step):
         yield
 
 

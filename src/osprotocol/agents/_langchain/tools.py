@@ -18,25 +18,25 @@ from langchain_core.tools import ToolException
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
+from langgraph.runtime import Runtime
 from langgraph.types import Command, interrupt
 from pydantic import ValidationError
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, exposing
+from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.events import Events, add_event
 from osprotocol.agents._langchain.graphs import FROM_GRAPH
 from osprotocol.agents._langchain.model import step_name_of
 from osprotocol.agents._langgraph.answers import current_answers
-from osprotocol.agents._langgraph.config import RUNTIME, SEND, options_of, own_options, own_writes
+from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
 from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import Visit
-from osprotocol.agents._langgraph.sending import Sender
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
-from osprotocol.agents._streaming import EVENTS, open_calls
-from osprotocol.context import Context, current_context, current_step
+from osprotocol.context import Context, current_context
 from osprotocol.errors import WorkflowDefinitionError
 
 Result: TypeAlias = ToolMessage | Command[Any]
@@ -55,7 +55,7 @@ class _HandledError(Exception):
 
 
 class ToolStep(WithEffects):
-    """One call of a tool, and the codec of its step."""
+    """One try of a call, and the codec of its step."""
 
     def __init__(self, request: ToolCallRequest, handler: Handler, settings: StepSettings) -> None:
         self._request, self._handler, self._settings = request, handler, settings
@@ -68,8 +68,8 @@ class ToolStep(WithEffects):
         self._is_replayed = True
         self._options = options_of(request.runtime.config)
 
-    async def run(self, content: Any) -> Result:
-        """The result of the tool. `content` tells the call from an equal one of another agent."""
+    async def run(self, content: Any, enter: Callable[[], None]) -> Result:
+        """The result of a try. `content` tells the call from another agent's; `enter` gives the step its key."""
         runtime, call = self._request.runtime, self._request.tool_call
         name = step_name_of(runtime.config.get("metadata"), call["name"])
         identity, interrupted = (
@@ -84,7 +84,7 @@ class ToolStep(WithEffects):
                 found = await as_step(
                     name,
                     identity,
-                    partial(self._execute, visit, expose),
+                    partial(self._execute, enter, visit, expose),
                     codec=self,
                     settings=self._settings,
                     raises=(Exception,),
@@ -113,7 +113,6 @@ class ToolStep(WithEffects):
         while "interrupt" in found:  # uses up the answers that the tool had, and stops where the tool stopped
             interrupt(found["interrupt"], response_schema=found["schema"])
         result: Result = found["result"]
-        open_calls().pop(call["id"], None)
         return result
 
     def dump_error(self, error: Exception) -> Any:
@@ -124,8 +123,9 @@ class ToolStep(WithEffects):
     def load_error(self, data: Any) -> Exception:
         return super().load_error(data) if "error" in data else _HandledError(self.load(data))
 
-    async def _execute(self, visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
+    async def _execute(self, enter: Callable[[], None], visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
         self._is_replayed, self._handled = False, None
+        enter()
         visit.enter()
         if (answers := current_answers.get()) is not None:
             visit.guard.unused = answers.unused
@@ -148,8 +148,6 @@ class ToolStep(WithEffects):
                 answers.check()
             self._interrupt, (asked,) = stop, stop.args[0]
             return {"interrupt": asked.value, "schema": asked.response_schema, **visit.dump()}
-        if (id := self._request.tool_call["id"]) in open_calls():
-            Sender(current_step(), EVENTS).send_results(result, only=id)
         outcome = {"result": _with_id(result), **visit.guard.dump(is_interrupted=False)}
         if errors is not None and errors.last is not None:
             self._handled = errors.last, outcome
@@ -177,7 +175,8 @@ class ToolStep(WithEffects):
                 add_event(self._events.stored, "delta", delta, run=None)
             runtime.emit_output_delta(delta)
 
-        runtimes = {RUNTIME: before[RUNTIME].override(stream_writer=write)}
+        runtimes = {key: one.override(stream_writer=write) for key, one in before.items() if isinstance(one, Runtime)}
+        require_internal(runtimes, "langgraph", "the Runtime in the config of a task")
         saver = before.get(CONFIG_KEY_CHECKPOINTER)
         saver = saver.saver if isinstance(saver, Thread) else None if isinstance(saver, Scratch) else saver
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
@@ -272,7 +271,7 @@ class _Errors(BaseCallbackHandler):
 
     def watching(self, tool: Any) -> Any:
         """The tool, or a copy if it handles its errors itself: LangChain has no callback for those."""
-        handle = tool.handle_tool_error
+        handle = tool and tool.handle_tool_error
 
         def note(error: ToolException) -> Any:
             self.last = error

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import inspect
 from contextvars import ContextVar
 from typing import Any
 
 from langchain_core.callbacks import BaseCallbackHandler
+from langchain_core.embeddings import Embeddings
 from langchain_core.tracers.context import register_configure_hook
 
-from osprotocol.agents._hosted import warn
-from osprotocol.workflow import OwnCode, running
+from osprotocol.agents._hosted import warn, warn_of_calls
 
+_NOT_DURABLE = "LangChain's call of {} is not durable, so each replay repeats it; {}"
 STORED = "osprotocol_stored"
 """In the metadata of a model that only repeats a stored answer."""
 effectless_tools: ContextVar[frozenset[str]] = ContextVar("osprotocol_langchain_effectless", default=frozenset())
@@ -35,9 +37,17 @@ class _Watcher(BaseCallbackHandler):
             _warn(f"the tool {serialized['name']!r}", "use create_agent with Durable, run_graph, or a step")
 
 
+def watch_embeddings(base: type[Any] = Embeddings) -> None:
+    """Warn of searches in vector stores too. Neither they nor their embeddings have callbacks."""
+    for kind in base.__subclasses__():
+        watch_embeddings(kind)
+        for name in ("embed_query", "aembed_query"):
+            if inspect.isfunction(vars(kind).get(name)):
+                warn_of_calls(kind, name, _NOT_DURABLE.format("an embedding model", "search in a step or a tool"))
+
+
 def _warn(what: str, advice: str) -> None:
-    if isinstance(running.get(), OwnCode):
-        warn(f"LangChain's call of {what} is not durable, so each replay repeats it; {advice}")
+    warn(_NOT_DURABLE.format(what, advice))
 
 
 register_configure_hook(ContextVar("osprotocol_langchain_watcher", default=_Watcher()), inheritable=False)  # noqa: B039

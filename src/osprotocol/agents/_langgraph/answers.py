@@ -176,6 +176,11 @@ def matching_nodes(graph: Pregel) -> dict[str, Any]:
     }
 
 
+def unmatched(node: Any) -> Any:
+    """A node as it was before `matching_nodes`."""
+    return node._node if isinstance(node, _Matching) else node
+
+
 def _call_graph(_: str, method: Callable[..., Any], graph: Pregel, /, *args: Any, **options: Any) -> Any:
     """Let a graph that a resumed task calls run as such a copy."""
     graph = copy.copy(graph)

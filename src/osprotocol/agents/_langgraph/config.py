@@ -17,7 +17,7 @@ from osprotocol.agents._internals import require_internal
 
 CALL, SEND = "__pregel_call", "__pregel_send"
 """The functions that schedule a task and write to the state."""
-SCRATCHPAD, RUNTIME = "__pregel_scratchpad", "__pregel_runtime"
+SCRATCHPAD = "__pregel_scratchpad"
 _METADATA = "langgraph_step", "langgraph_node", "langgraph_path", "langgraph_checkpoint_ns"
 _around: ContextVar[Callable[..., Any] | None] = ContextVar("osprotocol_langgraph_around", default=None)
 
@@ -25,7 +25,7 @@ _around: ContextVar[Callable[..., Any] | None] = ContextVar("osprotocol_langgrap
 def options_of(config: RunnableConfig) -> dict[str, Any]:
     """The ``configurable`` of a task, after a check that its config has what we use."""
     options: dict[str, Any] = config["configurable"]
-    for key in (CALL, SEND, SCRATCHPAD, RUNTIME, *_METADATA):
+    for key in (CALL, SEND, SCRATCHPAD, *_METADATA):
         require_internal(key in options or key in config["metadata"], "langgraph", f"{key} in the config of a task")
     for name in ("resume", "interrupt_counter", "subgraph_counter", "get_null_resume"):
         require_internal(hasattr(options[SCRATCHPAD], name), "langgraph", f"{name} in the scratchpad of a task")

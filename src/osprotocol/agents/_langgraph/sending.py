@@ -1,4 +1,4 @@
-"""Sends what LangChain's models and tools do in a step as its parts."""
+"""Sends what the models and nodes of a graph say to the run's stream."""
 
 from __future__ import annotations
 
@@ -9,67 +9,152 @@ from typing import Any
 from uuid import UUID
 
 from langchain_core.callbacks import BaseCallbackHandler
-from langchain_core.messages import BaseMessage, ToolMessage
+from langchain_core.messages import AIMessage, BaseMessage, RemoveMessage, ToolMessage
 from langchain_core.outputs import LLMResult
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.constants import TAG_NOSTREAM
 from langgraph.types import Command
 
-from osprotocol.agents._streaming import EVENTS, Stream, open_calls, send_call, send_result
-from osprotocol.context import CurrentStep
+from osprotocol.agents._calls import Call
+from osprotocol.agents._streaming import Stream
+from osprotocol.agents._transcript import Draft, Said, Transcript
+
+
+def call_of(call: Any) -> Call:
+    """A call in the form that all adapters share."""
+    return Call(call.get("id"), call["name"], call["args"])
+
+
+def said_in(message: BaseMessage) -> Said:
+    """What the stream shows of a message."""
+    return Said(str(message.text), [*map(call_of, getattr(message, "tool_calls", ()))])
+
+
+class GraphTranscript(Transcript):
+    """That of one call of a graph, whose later nodes may change any message.
+
+    Attributes:
+        by_id: the draft of each message that a model or a node has returned.
+        results: those that nodes have returned, and that later nodes may still filter.
+    """
+
+    def __init__(self, stream: Stream = False) -> None:
+        super().__init__(stream)
+        self.by_id: dict[str | None, Draft] = {}
+        self.results: list[ToolMessage] = []
+        self._finished: list[ToolMessage] = []
+
+    def note_finished(self, result: Any) -> None:
+        """Note the result of a call whose node may not get to return it."""
+        self._finished += [one for one in messages_in(result) if isinstance(one, ToolMessage) and self.stream]
+
+    def stop(self) -> None:
+        """Send what there is, since the graph was cancelled or has failed."""
+        self.results += self._finished
+        self.flush()
+
+    def skip_results(self) -> None:
+        """Do not send the results."""
+        while self.results:
+            self.skip_result(self.results.pop().tool_call_id)
+
+    def flush(self) -> None:
+        """Send the results, since no filter is left."""
+        results, self.results, self._finished = self.results, [], []
+        self.send_results((one.tool_call_id, one.content) for one in results)
 
 
 class Sender(BaseCallbackHandler):
-    """Sends text, and with ``events`` tool calls and results. With its last two methods, models write piece by piece.
+    """Sends for one execution of a node. With its last two methods, models write piece by piece.
 
     Args:
-        step: that sends.
-        stream: what it sends.
-        state: of the node, if the step is one.
+        transcript: of the graph.
+        state: that the node gets.
+        is_step: whether the node is one, so that all models in it are streamed.
+
+    Attributes:
+        drafts: those of the node's models.
     """
 
     run_inline = True
 
-    def __init__(self, step: CurrentStep, stream: Stream, state: dict[str, Any] | None = None) -> None:
-        self._step, self._has_tools, self.is_of_node = step, stream == EVENTS, state is not None
-        self._open = dict(open_calls())
-        earlier = [*_messages_in(state)] if self._has_tools else []
-        self._answered = {one.tool_call_id for one in earlier if isinstance(one, ToolMessage)}
-        self._open |= {call["id"]: call["name"] for one in earlier for call in getattr(one, "tool_calls", ())}
-        self._written: set[UUID] = set()
+    def __init__(self, transcript: GraphTranscript, state: Any = None, *, is_step: bool = False) -> None:
+        self.transcript, self.is_step = transcript, is_step
+        self.drafts: list[Draft] = []
+        self._earlier = [*messages_in(state)]
+        self._by_run: dict[UUID, Draft] = {}
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
-        newest = [*takewhile(lambda one: isinstance(one, ToolMessage), reversed(messages[0]))]
-        self.send_results([one for one in reversed(newest) if one.tool_call_id in self._open])
+        newest = [*takewhile(lambda one: not isinstance(one, AIMessage), reversed(messages[0]))][::-1]
+        self.transcript.send_results((one.tool_call_id, one.content) for one in newest if isinstance(one, ToolMessage))
+
+    def _draft(self, run_id: UUID) -> Draft:
+        if run_id not in self._by_run:
+            self._by_run[run_id] = self.transcript.draft(into=self.drafts)
+        return self._by_run[run_id]
 
     def on_llm_new_token(self, token: Any, *, chunk: Any = None, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:
-        is_hidden = (self._has_tools or self.is_of_node) and TAG_NOSTREAM in (tags or ())
-        if (text := token if chunk is None else chunk.text) and not is_hidden:
-            self._written.add(run_id)
-            self._step.send(text)
+        if (text := token if chunk is None else chunk.text) and TAG_NOSTREAM not in (tags or ()):
+            self._draft(run_id).write(str(text))
 
     def on_llm_end(self, response: LLMResult, *, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:
-        if not self._has_tools or TAG_NOSTREAM in (tags or ()):
-            return
-        for first, *_ in filter(None, response.generations):
-            if first.text and run_id not in self._written:  # from a cache, or a model that cannot stream
-                self._step.send(str(first.text))
-            for call in getattr(getattr(first, "message", None), "tool_calls", ()):
-                self._open[call["id"]] = call["name"]
-                self._answered.discard(call["id"])
-                send_call(self._step, call["id"], call["name"], call["args"])
+        draft = self._draft(run_id)
+        for first, *_ in () if TAG_NOSTREAM in (tags or ()) else filter(None, response.generations):
+            self.transcript.revise(draft, said_in(getattr(first, "message", None) or AIMessage(first.text)))
 
-    def on_tool_end(self, output: Any, **kwargs: Any) -> None:
-        if isinstance(output, ToolMessage):
-            self._answered.discard(output.tool_call_id)  # some providers reuse ids
-        self.send_results(output)
+    def on_llm_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
+        if run_id in self._by_run and isinstance(error, Exception):
+            self.transcript.fail(self._by_run[run_id])
 
-    def send_results(self, value: Any, only: str | None = None) -> None:
-        """Send the new results in what a tool or a node returns; with `only`, that of one call."""
-        for one in _messages_in(value) if self._has_tools else ():
-            if isinstance(one, ToolMessage) and (id := one.tool_call_id) not in self._answered and only in (None, id):
-                self._answered.add(id)
-                send_result(self._step, id, one.name or self._open.get(id, ""), one.content)
+    def settle(self, update: Any, ref: tuple[str, str], *, is_sent: bool = False) -> None:
+        """Make the stream agree with what the node has returned, or has changed in place.
+
+        Args:
+            update: what it has returned.
+            ref: the name and key for a message that no step has written.
+            is_sent: an earlier pass has sent it all.
+        """
+        transcript, returned = self.transcript, [*messages_in(update)]
+        old = {one.id or id(one) for one in self._earlier}
+        answers = [one for one in returned if isinstance(one, AIMessage)]
+        last = [one for one in self._earlier if isinstance(one, AIMessage)][-1:]
+        for known in {one.id: one for one in (*last, *answers) if one.id in transcript.by_id}.values():
+            transcript.revise(transcript.by_id[known.id], said_in(known), is_sent=is_sent)
+        for one in returned:
+            if isinstance(one, RemoveMessage) and one.id in transcript.by_id and self._is_newest(one.id):
+                transcript.revise(transcript.by_id.pop(one.id), Said(), is_sent=is_sent)
+        new = [one for one in returned if (one.id or id(one)) not in old and one.id not in transcript.by_id]
+        changed = {one.tool_call_id: one for one in returned if isinstance(one, ToolMessage) and one.id in old}
+        transcript.results = [changed.get(one.tool_call_id, one) for one in transcript.results]
+        for one in new:
+            if isinstance(one, AIMessage):
+                self._add_answer(one, ref, is_sent=is_sent)
+            elif isinstance(one, ToolMessage):
+                transcript.expect(Call(one.tool_call_id, one.name or "", {}), ref)
+                transcript.results.append(one)
+        if any(isinstance(one, AIMessage) for one in new):
+            self.withdraw()
+
+    def _is_newest(self, id: str | None) -> bool:
+        """Older messages are removed to shorten the prompt, and not to take them back."""
+        return bool(self._earlier) and self._earlier[-1].id == id
+
+    def _add_answer(self, message: AIMessage, ref: tuple[str, str], *, is_sent: bool) -> None:
+        transcript, said = self.transcript, said_in(message)
+        if is_sent:
+            transcript.skip_results()
+        transcript.flush()
+        equal = [one for one in self.drafts if one.shows(said)]
+        draft = next(iter(equal or self.drafts[-1:]), None) or transcript.draft(ref, self.drafts)
+        self.drafts.remove(draft)
+        transcript.revise(draft, said, is_sent=is_sent)
+        if message.id is not None:
+            transcript.by_id[message.id] = draft
+
+    def withdraw(self) -> None:
+        """Withdraw what the node's models have said and the conversation has not got."""
+        while self.drafts:
+            self.transcript.fail(self.drafts.pop())
 
     def tap_output_aiter(self, run_id: Any, output: AsyncIterator[Any]) -> AsyncIterator[Any]:
         return output
@@ -78,16 +163,21 @@ class Sender(BaseCallbackHandler):
         return output
 
 
-def _messages_in(value: Any, depth: int = 4) -> Iterator[BaseMessage]:
+def messages_in(value: Any, depth: int = 4) -> Iterator[BaseMessage]:
+    """The messages in a state, or in what a tool or a node returns."""
     value = value.update if isinstance(value, Command) else value
     if isinstance(value, BaseMessage):
         yield value
     elif isinstance(value, dict) and value.get("role") == "tool" and "tool_call_id" in value:
         yield ToolMessage(str(value.get("content")), tool_call_id=str(value["tool_call_id"]), name=value.get("name"))
+    elif isinstance(value, dict) and value.get("role") == "assistant" and isinstance(value.get("content"), str):
+        yield AIMessage(value["content"], id=value.get("id"))
     elif isinstance(value, dict | list | tuple) and depth:
         for one in value.values() if isinstance(value, dict) else value:
-            yield from _messages_in(one, depth - 1)
+            yield from messages_in(one, depth - 1)
 
 
+node_sender: ContextVar[Sender | None] = ContextVar("osprotocol_langchain_node_sender", default=None)
+"""That of the agent's node that runs here. It listens only to models that are to stream."""
 sender: ContextVar[Sender | None] = ContextVar("osprotocol_langchain_sender", default=None)
 register_configure_hook(sender, inheritable=False)

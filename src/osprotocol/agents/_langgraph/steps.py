@@ -21,6 +21,7 @@ from langgraph.runtime import get_runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._foundation.ids import random_uuid
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.agents._hosted import StepSettings, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
@@ -28,14 +29,13 @@ from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_
 from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
-from osprotocol.agents._langgraph.sending import Sender, sender
+from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, sender
 from osprotocol.agents._langgraph.state import parts_of_state, with_message_ids, with_state, without_state
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.tools import NodeTools, node_tools
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
-from osprotocol.agents._streaming import Stream
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -77,7 +77,7 @@ class GraphRun:
     """
 
     at_most_once: frozenset[str]
-    stream: Stream = False
+    transcript: GraphTranscript
     places: dict[str, str] = field(default_factory=dict)
     progress: dict[str, _Progress] = field(default_factory=dict)
     visits: dict[str, Visit] = field(default_factory=dict)
@@ -144,13 +144,15 @@ class NodeStep:
         own = own_options(self._config)
         shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
         self._visit.prepare(self._name, self._place, has_tools=True)
-        if self._run.stream and (recorded := record_of(self._name, self._place)):
+        transcript = self._run.transcript
+        sending = Sender(transcript, parts, is_step=True) if transcript.stream else None
+        if recorded := None if sending is None else record_of(self._name, self._place):
             self._run.repeated[self._task] = recorded.position
         try:
             found = await as_step(
                 self._name,
                 self._place,
-                partial(self._execute, shared),
+                partial(self._execute, shared, sending),
                 codec=WithEffects(**self._effects),
                 settings=StepSettings(at_most_once=self._name in self._run.at_most_once),
                 raises=(Exception,),
@@ -166,6 +168,11 @@ class NodeStep:
         if not isinstance(found, dict) or not found.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
             return found  # a person said what the interrupted step gave
         self._visit.load(found)
+        if sending is not None and recorded is not None and self._is_replayed:
+            update = with_state(found.get(_UPDATE, found.get(_PARENT)), self._state)
+            sending.settle(update, (recorded.name or "", recorded.position), is_sent=True)
+            if recorded.format < SAFE_RECOVERY:
+                transcript.skip_results()
         if _PARENT in found:
             command = with_state(found[_PARENT], self._state)
             is_for_us = command.graph == self._namespace()
@@ -177,7 +184,8 @@ class NodeStep:
 
     def _note_results(self, places: Sequence[str]) -> None:
         for place in places:
-            note_result(self._config, _VALUES.load(self._visit.record(place).fields.get("result")))
+            result = _VALUES.load(self._visit.record(place).fields.get("result"))
+            self._run.transcript.note_finished(note_result(self._config, result))
 
     def _stop(self, interrupts: list[dict[str, Any]]) -> None:
         nested = [
@@ -196,12 +204,11 @@ class NodeStep:
         names = (part.partition(":")[0] for part in self._options["checkpoint_ns"].split("|"))
         return "|".join(f"{name}:{self._progress.name}" for name in names)
 
-    async def _execute(self, shared: dict[str, Any]) -> dict[str, Any]:
+    async def _execute(self, shared: dict[str, Any], sending: Sender | None) -> dict[str, Any]:
         self._is_replayed, is_finished = False, False
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
         changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=graphs)
-        sending = Sender(current_step(), self._run.stream, parts_of_state(self._state)) if self._run.stream else None
         if sending is not None and isinstance(step := current_step(), RunningStep):
             self._run.repeated[self._task] = step.position
             if self._repeats is not None:
@@ -218,8 +225,6 @@ class NodeStep:
             ):
                 self._visit.guard.unused = answers.unused
                 result = await with_all_tools(self._invoke(self._state, config))
-                if sending is not None:
-                    sending.send_results(result)
         except GraphInterrupt as stop:
             if self._name in self._run.at_most_once:
                 text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
@@ -228,16 +233,19 @@ class NodeStep:
             told = [_told(one, is_nested=one.id in nested) for one in stop.args[0]]
             return {_INTERRUPTS: told, "finished": self._calls.finished(), **self._visit.dump()}
         except ParentCommand as jump:
-            return {_PARENT: self._prepared(jump.args[0]), **self._visit.guard.dump(is_interrupted=False)}
+            return {_PARENT: self._prepared(jump.args[0], sending), **self._visit.guard.dump(is_interrupted=False)}
         else:
             is_finished = True
-            return {_UPDATE: self._prepared(result), **self._visit.guard.dump(is_interrupted=False)}
+            return {_UPDATE: self._prepared(result, sending), **self._visit.guard.dump(is_interrupted=False)}
         finally:
             self._note_progress(is_finished=is_finished)
 
-    def _prepared(self, result: Any) -> Any:
+    def _prepared(self, result: Any, sending: Sender | None) -> Any:
         with_message_ids(self._state, self._keys)  # those that the node has put there itself
-        return without_state(with_message_ids(result, self._keys), self._state)
+        result = with_message_ids(result, self._keys)
+        if sending is not None:
+            sending.settle(result, ("", ""))
+        return without_state(result, self._state)
 
     def _note_progress(self, *, is_finished: bool) -> None:
         noted = [] if self._saver is None else self._saver.noted(is_finished=is_finished)

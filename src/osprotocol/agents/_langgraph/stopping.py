@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
 from langchain_core.messages import AIMessage, ToolMessage
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER, END
 from langgraph.pregel import Pregel
-from langgraph.types import Command
 
 from osprotocol._runtime.replay import STOPPED_TURN
 from osprotocol.agents._hosted import INTERRUPTED, keeps_stopped_turn
+from osprotocol.agents._langgraph.sending import messages_in
 from osprotocol.agents._langgraph.state import message_keys
 from osprotocol.agents._langgraph.threads import Thread
 
@@ -28,15 +27,6 @@ def note_result(config: Any, result: Any) -> Any:
     return result
 
 
-def _messages(result: Any, depth: int = 4) -> Iterator[AIMessage | ToolMessage]:
-    result = result.update if isinstance(result, Command) else result
-    if isinstance(result, AIMessage | ToolMessage):
-        yield result
-    elif depth and isinstance(result, dict | list):
-        for part in result.values() if isinstance(result, dict) else result:
-            yield from _messages(part, depth - 1)
-
-
 async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     """Write the thread of a graph, if its checkpointer is a `Thread`."""
     thread, keys = graph.checkpointer, message_keys(graph)
@@ -45,7 +35,8 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     if not keeps_stopped_turn(f"{STOPPED_TURN}thread.checkpoints", thread.id):
         return
     state = await graph.aget_state(thread.latest)
-    noted = [one for task in state.tasks for one in _messages(thread.results.get(task.id))]
+    returned = (one for task in state.tasks for one in messages_in(thread.results.get(task.id)))
+    noted = [one for one in returned if isinstance(one, AIMessage | ToolMessage)]
     known = {one.tool_call_id: one for one in noted if isinstance(one, ToolMessage)}
     results = {key: found for key in keys if (found := _missing_results(state.values.get(key, ()), known))}
     if not results and keys == {"messages"} and (unknown := _missing_results(noted[-1:], {})):
