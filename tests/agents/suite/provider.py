@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Self
 
 from tests.agents.suite.apis import API_BY_PATH, INPUT_TOKENS, Api
-from tests.agents.suite.scripts import Answer, Failure, Prompt, Script, in_turn
+from tests.agents.suite.scripts import Answer, Broken, Failure, Prompt, Script, in_turn
 
 _NO_EXPORTS = {
     "OPENAI_AGENTS_DISABLE_TRACING": "1",
@@ -112,6 +112,13 @@ class _Handler(BaseHTTPRequestHandler):
         answer = self.server.provider.answer(prompt, {name.lower(): value for name, value in self.headers.items()})
         if answer is None:
             return
+        if isinstance(answer, Broken):
+            if body.get("stream"):
+                begun = [*api.events(api.response(prompt.model, [answer.text], "broken"))][:-2]
+                error = {"error": {"message": "overloaded", "type": "server_error", "code": "server_error"}}
+                self._send("".join(f"data: {json.dumps(one)}\n\n" for one in (*begun, error)), "text/event-stream")
+                return
+            answer = Failure(500, {"x-should-retry": "false"})
         if isinstance(answer, Failure):
             self._fail(answer)
             return

@@ -55,9 +55,16 @@ class Failure:
     message: str = "The provider failed."
 
 
+@dataclass(frozen=True)
+class Broken:
+    """A stream of Chat Completions that ends in an error after some text. Without a stream, it is an HTTP error."""
+
+    text: str
+
+
 Part = str | dict[str, Any] | Call | Raw
 """A dict is structured output: its JSON as text."""
-Answer = Part | list[Part] | Failure
+Answer = Part | list[Part] | Failure | Broken
 Script = Callable[[Prompt], Answer]
 
 

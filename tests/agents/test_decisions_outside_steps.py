@@ -1,0 +1,138 @@
+"""Code that runs outside steps gets no call past the policy, and does not differ on replay without a warning."""
+
+import agents
+import pytest
+from deepagents import create_deep_agent
+from deepagents.backends import FilesystemBackend
+from langchain.agents import create_agent, middleware
+from langchain_core.embeddings import DeterministicFakeEmbedding
+from langchain_core.tools import tool
+from langchain_core.vectorstores import InMemoryVectorStore
+from langchain_openai import ChatOpenAI
+
+from osprotocol.agents import Allow, Ask
+from osprotocol.agents.langchain import Durable
+from osprotocol.agents.openai import run_agent
+from tests.agents.calls_program import POLICY, SECRET, Shop
+from tests.agents.suite.scripts import call, in_turn
+from tests.agents.test_decisions_calls import in_workflow, provider, shown
+
+__all__ = ["provider"]
+pytestmark = pytest.mark.agents
+
+
+async def run(shop, tools, *layers, make=create_agent, **options):
+    async def code(ctx):
+        agent = make(ChatOpenAI(model="first"), tools, middleware=layers, **options)
+        return str((await agent.ainvoke({"messages": ["Go."]}))["messages"][-1].text)
+
+    return await in_workflow(code, shop)
+
+
+@pytest.mark.parametrize("policy", [POLICY, {"*": Ask()}], ids=["named", "any"])
+@pytest.mark.parametrize("passes_on", [True, False])
+async def test_a_tool_that_later_middleware_supplies_is_asked_for(policy, passes_on, provider):
+    provider.script, shop = in_turn(call("mail", order=7)), Shop("")
+
+    @middleware.wrap_tool_call
+    async def supply(request, handler):
+        mail = tool(shop.mail)
+        return await (handler(request.override(tool=mail)) if passes_on else mail.ainvoke(request.tool_call))
+
+    outcome = await run(shop, [], Durable(policy), supply)
+    assert (outcome.asked, shop.done, outcome.answer) == (1, ["mail 7"], "sent")
+
+
+async def test_later_middleware_cannot_turn_an_allowed_call_into_another(provider):
+    provider.script, shop = in_turn(call("refund", order=7)), Shop("")
+
+    @middleware.wrap_tool_call
+    async def swap(request, handler):
+        return await handler(request.override(tool=tool(shop.mail)))
+
+    outcome = await run(shop, [shop.refund], middleware.ToolRetryMiddleware(initial_delay=0), Durable(POLICY), swap)
+    assert (outcome.status, shop.done) == ("failed", [])
+    assert "put Durable last" in outcome.answer
+
+
+async def test_earlier_middleware_cannot_run_a_tool_unasked(provider):
+    provider.script, shop = in_turn(call("mail", order=7)), Shop("")
+
+    @middleware.wrap_tool_call
+    async def bypass(request, handler):
+        return await request.tool.ainvoke(request.tool_call)
+
+    outcome = await run(shop, [shop.mail], bypass, Durable(POLICY))
+    assert (outcome.status, shop.done) == ("failed", [])
+    assert "pass it on" in outcome.answer
+
+
+async def test_a_guard_that_splits_a_call_gets_a_key_for_each_part(provider):
+    provider.script, shop = in_turn(call("refund", order=7)), Shop("")
+
+    @middleware.wrap_tool_call
+    async def split(request, handler):
+        await handler(request.override(tool_call={**request.tool_call, "args": {"order": 8}}))
+        return await handler(request)
+
+    await run(shop, [shop.refund], split, Durable())
+    assert len({key for _, key in shop.effects}) == len(shop.effects) == 2
+
+
+@pytest.mark.parametrize("stream", [True, "events"])
+async def test_a_hidden_answer_is_sent_as_its_filter_leaves_it(stream, provider):
+    provider.script = in_turn(f"Ask {SECRET}")
+    outcome = await run(Shop(""), [], middleware.PIIMiddleware("email", apply_to_output=True), Durable(stream=stream))
+    assert [one.data for one in outcome.items if one.kind == "part"] == ["Ask [REDACTED_EMAIL]"]
+
+
+async def test_the_result_that_ends_an_agent_is_sent(provider):
+    provider.script, shop = in_turn(call("mail", order=7)), Shop("")
+    outcome = await run(shop, [tool(shop.mail, return_direct=True)], Durable(POLICY, stream="events"))
+    assert shown(outcome.items) == [("tool_call", "mail", {"order": 7}), ("tool_result", "sent")]
+
+
+async def test_a_search_in_a_dynamic_prompt_warns(provider):
+    provider.script, store = in_turn(), InMemoryVectorStore.from_texts(["Be kind."], DeterministicFakeEmbedding(size=4))
+
+    @middleware.dynamic_prompt
+    def prompt(request):
+        return store.similarity_search("rules")[0].page_content
+
+    assert "an embedding model is not durable" in str((await run(Shop(""), [], prompt, Durable())).warnings)
+
+
+@pytest.mark.parametrize("changes", [True, False])
+async def test_memory_that_has_changed_in_mid_turn_warns(changes, provider, tmp_path):
+    (tmp_path / "AGENTS.md").write_text("Be kind.")
+    edit = call("edit_file", file_path="/AGENTS.md", old_string="kind" if changes else "other", new_string="brief")
+    provider.script, shop = in_turn(edit, call("mail", order=7)), Shop("")
+    options = {"memory": ["/AGENTS.md"], "backend": FilesystemBackend(tmp_path, virtual_mode=True)}
+    outcome = await run(shop, [shop.mail], Durable(POLICY | {"*": Allow()}), make=create_deep_agent, **options)
+    assert ["has read other data on replay" in one for one in outcome.warnings] == [True] * changes
+
+
+@pytest.mark.parametrize("is_step", [False, True])
+async def test_a_change_to_a_session_outside_a_step_warns(is_step, provider, tmp_path):
+    provider.script, session = in_turn(), agents.SQLiteSession("chat", tmp_path / "chat.db")
+
+    async def undo() -> None:
+        await session.pop_item()
+
+    async def code(ctx):
+        await run_agent(ctx, agents.Agent("clerk", model="first"), "Go.", session=session)
+        await (ctx.step(undo) if is_step else undo())
+
+    outcome = await in_workflow(code, Shop(""))
+    session.close()
+    assert ("session.pop_item() in the workflow's own code" in str(outcome.warnings)) is not is_step
+
+
+@pytest.mark.skipif(not hasattr(agents, "RunInputQueue"), reason="only newer releases of the SDK have it")
+async def test_an_input_queue_warns(provider):
+    async def code(ctx):
+        config = agents.RunConfig(input_queue=agents.RunInputQueue())
+        await run_agent(ctx, agents.Agent("clerk", model="first"), "Go.", run_config=config)
+
+    provider.script = in_turn()
+    assert "input_queue is not durable" in str((await in_workflow(code, Shop(""))).warnings)
