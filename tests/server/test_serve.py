@@ -14,9 +14,12 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from osprotocol import testing
+from osprotocol import connect, testing
+from osprotocol.errors import InvalidOptionError, TooManyRequestsError
 from osprotocol.server.serve import CannotListenError, address_of, serving
 from osprotocol.server.settings import ServerSettings
+from tests.http.servers import asks, defined, site
+from tests.patience import PATIENCE_S
 from tests.services.opening import services_of
 
 _OSP = "from osprotocol.cli import main; main()"
@@ -160,3 +163,58 @@ async def test_port_is_free_again() -> None:
                     raise AssertionError
         async with serving(client, services, first) as second:
             assert second.port == first.port
+
+
+TALK = """
+from osprotocol import Context, current_step, step, workflow
+
+@step
+async def say(number: int) -> int:
+    current_step().send(number)
+    return number
+
+@workflow(keep_stream=True)
+async def talk(ctx: Context, number: int) -> int:
+    await ctx.wait_for_approval("Begin?")
+    return await ctx.step(say, number)
+"""
+
+
+@pytest.mark.slow
+async def test_one_client_with_one_token_serves_200_readers(tmp_path: Path) -> None:
+    """All streams are open at once, while each reader also awaits its result and sends a request."""
+    (tmp_path / "talk.py").write_text(TALK)
+    async with connect(tmp_path / "runs.db", worker=False) as local:
+        await services_of(local).users.add("app", ["operator", "approver"], by="tests")
+        _, token = await services_of(local).tokens.add("app", "app", ["operator", "approver"], by="tests")
+    all_open = asyncio.Barrier(200)
+
+    async def follow(number: int) -> list[object]:
+        execution = await client.workflow("talk").start(number=number)
+        result, stream = asyncio.create_task(execution.result()), execution.stream()
+        asked = await anext(stream)
+        await all_open.wait()
+        await execution.approve(request_id=asked.data["requestId"])
+        return [*[one.data async for one in stream if one.kind == "part"], await result]
+
+    async with (
+        served(tmp_path, "--db", "runs.db", "--streams-per-person", "201", "talk.py") as (_, said),
+        connect(said["address"], token=token) as client,
+        asyncio.timeout(PATIENCE_S),
+    ):
+        assert await asyncio.gather(*map(follow, range(200))) == [[number, number] for number in range(200)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limit", ["streams", "streams_per_person"])
+async def test_a_reader_beyond_a_limit_is_told_its_option(limit: str) -> None:
+    async with site(**{limit: 0}) as s, defined(asks) as workflow:
+        with pytest.raises(TooManyRequestsError, match=f"'osp serve --{limit.replace('_', '-')}'"):
+            await anext((await s.client.start(workflow)).stream())
+
+
+async def test_a_negative_limit_on_streams_is_rejected() -> None:
+    async with testing.connect() as client:
+        with pytest.raises(InvalidOptionError, match="--streams-per-person: must be a number"):
+            async with serving(client, services_of(client), ServerSettings(port=0, streams_per_person=-1)):
+                pass

@@ -6,6 +6,7 @@ import asyncio
 import ssl
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterator, Mapping
 from contextlib import aclosing, asynccontextmanager, contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
@@ -87,13 +88,16 @@ class Calls:
         # A plain connection verifies nothing, and reading the machine's certificates takes a while.
         verify = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if address.is_plain else ssl.create_default_context()
         try:
-            self._http = httpx2.AsyncClient(
+            new_pool = partial(
+                httpx2.AsyncClient,
                 base_url=address.url + API,
                 headers={"User-Agent": f"osprotocol/{__version__}"},
                 verify=verify,
                 timeout=httpx2.Timeout(_ANSWER_S, connect=_CONNECT_S, pool=None),
                 trust_env=not address.is_local,  # a proxy is no way to this machine
             )
+            # Live streams hold their connections, so in the bounded pool they would block all requests.
+            self._http, self._streams = new_pool(), new_pool(limits=httpx2.Limits(max_keepalive_connections=0))
         except httpx2.InvalidURL as error:
             raise InvalidOptionError("url", f"{address.url!r} is not usable: {error}") from None
         self._stream_timeout = httpx2.Timeout(_SILENCE_S, connect=_CONNECT_S, pool=None)
@@ -179,7 +183,8 @@ class Calls:
     async def _send(self, method: str, path: str, *, stream: bool = False, **what: Any) -> httpx2.Response:
         """Send a request that `stop` can end, also while its connection is being made."""
         with self.cancel_scope():
-            return await self._http.send(self._http.build_request(method, path, **what), stream=stream)
+            pool = self._streams if stream else self._http
+            return await pool.send(pool.build_request(method, path, **what), stream=stream)
         raise EngineClosedError()
 
     @contextmanager
@@ -280,3 +285,4 @@ class Calls:
         """Let go of every connection, when all streams have ended."""
         await self.stop()
         await self._http.aclose()
+        await self._streams.aclose()

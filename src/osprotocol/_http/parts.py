@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import suppress
 from urllib.parse import quote
 
 from pydantic_core import from_json
@@ -12,7 +11,7 @@ from pydantic_core import from_json
 from osprotocol._http.bodies import run_path
 from osprotocol._http.calls import Calls
 from osprotocol._http.updates import ReceivedUpdate, as_promised, load
-from osprotocol.errors import UnreachableError
+from osprotocol.errors import TooManyRequestsError, UnreachableError
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Part
 
@@ -52,7 +51,7 @@ async def stream_of(calls: Calls, run_id: str, after: str | None) -> AsyncGenera
     """The items after a cursor, until the run ends. A stream that was cut resumes after its last item."""
     while True:
         query = "" if after is None else f"?after={quote(str(after)[:_CURSOR_CHARACTERS], errors='replace')}"
-        with suppress(UnreachableError):  # it may be back soon
+        try:
             async with calls.stream(run_path(run_id, "/stream") + query, {}) as messages:
                 async for message in messages:
                     if message.event == "end":
@@ -64,4 +63,7 @@ async def stream_of(calls: Calls, run_id: str, after: str | None) -> AsyncGenera
                         yield [item]
                         if item.kind == "end":
                             return
+        except (UnreachableError, TooManyRequestsError) as error:  # an outage or the limit on requests ends soon
+            if isinstance(error, TooManyRequestsError) and error.what != "requests":
+                raise
         await asyncio.sleep(_AGAIN_S)

@@ -41,6 +41,9 @@ async def check_start(settings: ServerSettings, services: Services, paths: Seque
         MissingExtraError: an extra is not installed that it needs.
     """
     check_starlette(version("starlette"))
+    for option, limit in (("--streams", settings.streams), ("--streams-per-person", settings.streams_per_person)):
+        if not isinstance(limit, int) or limit < 0:
+            raise InvalidOptionError(option, f"must be a number of live streams, such as 250, not {limit!r}")
     told = _check_names(settings)
     check_company(settings)
     Channels(settings.channels, services)

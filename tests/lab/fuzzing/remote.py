@@ -103,7 +103,8 @@ def _client() -> Iterator[Try]:
     async def opened() -> HttpEngine:
         engine = HttpEngine(Address("http://127.0.0.1:1", is_local=True, is_plain=True), None)
         await engine.calls._http.aclose()
-        engine.calls._http = httpx2.AsyncClient(
+        await engine.calls._streams.aclose()
+        engine.calls._http = engine.calls._streams = httpx2.AsyncClient(
             transport=httpx2.MockTransport(give), base_url="http://127.0.0.1:1/api/v1", trust_env=False
         )
         return engine

@@ -55,6 +55,8 @@ Targets = Annotated[
         metavar="[TARGET]...", help="The workflows to execute, as for 'osp worker'. Without one, osp only serves."
     ),
 ]
+OwnStreams = Annotated[int, typer.Option(min=1, help="Live streams of a user: one per reader, plus one per client.")]
+Streams = Annotated[int | None, typer.Option(min=1, help="Live streams in all. Default: twice a user's, at least 200.")]
 
 
 @command("serve", kind=ConfigurableCommand)
@@ -83,6 +85,8 @@ async def serve(
     allow_self_approval: Annotated[
         bool, typer.Option("--allow-self-approval", help="Let people approve runs that they started.")
     ] = False,
+    streams_per_person: OwnStreams = 12,
+    streams: Streams = None,
     sso: Sso = None,
     sso_client: SsoClient = None,
     sso_groups: SsoGroups = "groups",
@@ -114,6 +118,8 @@ async def serve(
         public_url=public_url,
         allow_self_approval=allow_self_approval,
         allow_hosts=tuple(allow_host or ()),
+        streams_per_person=streams_per_person,
+        streams=streams or max(ServerSettings().streams, 2 * streams_per_person),
         channels=channel_settings(),
         outgoing_proxy=proxy_of(outgoing_proxy),
         **sso_settings(sso, sso_client, sso_groups, sso_role, proxy_user, proxy_groups, proxy_from),

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     import asyncio
 
 CONNECTIONS = 1_000
-"""The maximum number of open connections. It is lower if the process has few file descriptors."""
+"""The maximum number of open connections. It is lower with few file descriptors, and higher with many live streams."""
 CLIENT_TIMEOUT_S = 40.0
 """How long a connection may wait for its client. The middleware's timeout and the idle timeout are shorter."""
 DESCRIPTORS = 65_536
@@ -234,10 +234,11 @@ class Connection(H11Protocol):
         return self.conn.their_state not in (h11.IDLE, h11.SEND_BODY, h11.ERROR) and not self.transport.is_closing()
 
 
-def max_connections() -> int:
+def max_connections(streams: int = 0) -> int:
     """Return how many connections the process can hold while leaving descriptors for its files."""
     descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return CONNECTIONS if descriptors < 0 else min(CONNECTIONS, descriptors // 2)
+    wanted = max(CONNECTIONS, 2 * streams)  # live streams must leave room for requests
+    return wanted if descriptors < 0 else min(wanted, descriptors // 2)
 
 
 def raise_descriptor_limit() -> None:

@@ -99,10 +99,11 @@ class Hub:
         """
         own_count = sum(1 for one in self._subscriptions if one.who.name == who.name)
         if len(self._subscriptions) >= self._settings.streams:
-            raise TooManyRequestsError(f"live streams (at most {self._settings.streams})", _RETRY_AFTER_S)
+            limit = f"at most {self._settings.streams}, set by 'osp serve --streams'"
+            raise TooManyRequestsError(f"live streams ({limit})", _RETRY_AFTER_S)
         if own_count >= self._settings.streams_per_person:
-            limit = self._settings.streams_per_person
-            raise TooManyRequestsError(f"live streams of {who.name} (at most {limit})", _RETRY_AFTER_S)
+            limit = f"at most {self._settings.streams_per_person}, set by 'osp serve --streams-per-person'"
+            raise TooManyRequestsError(f"live streams of {who.name} ({limit})", _RETRY_AFTER_S)
         subscription = Subscription(who, run_id)
         self._subscriptions.add(subscription)
         try:
