@@ -20,6 +20,7 @@ _FILES = (
     "titles",
     "parts",
     "stream",
+    "discards",
     "attending",
     "listing",
     "arguments",

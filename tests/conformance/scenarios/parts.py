@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any, cast
 
+from osprotocol.agents._streaming import as_part, send_final
 from osprotocol.context import Context, current_step
 from osprotocol.errors import InvalidValueError
 from osprotocol.execution import Execution
@@ -170,3 +171,23 @@ async def only_json_can_be_sent(h: Harness) -> None:
 
     await h.result(await h.start(flow))
     assert "'speak'" in told[0]
+
+
+@scenario(1)
+async def final_parts_arrive_while_no_step_runs(h: Harness) -> None:
+    """They end at once."""
+    latch = Latch()
+
+    async def speak() -> None:
+        current_step().send("call")
+        await latch.step()
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.step(speak)
+        send_final("pay", "1/1", [as_part("paid")])
+
+    reader = Reader(await h.start(flow))
+    await reader.next(1)
+    latch.opened.set()
+    assert [(one.data, one.ended) for one in await reader.rest() if one.key == "1/1"] == [("paid", False), (None, True)]

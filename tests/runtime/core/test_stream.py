@@ -13,8 +13,11 @@ from osprotocol import Client, Context, connect, workflow
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import chapters
 from osprotocol._foundation import limits
+from osprotocol._runtime.core.pools import parts as live_parts
 from osprotocol.errors import InvalidOptionError
+from tests.conformance.scenarios.discards import break_off
 from tests.conformance.scenarios.stream import read, read_from_each_cursor, say, told
+from tests.processes.waiting import until
 
 
 @workflow(name="stream.saying", keep_stream=True)
@@ -91,3 +94,25 @@ async def test_a_live_reader_gets_the_parts_of_a_stream_that_is_not_kept(tmp_pat
 def test_keep_stream_must_be_a_boolean() -> None:
     with pytest.raises(InvalidOptionError, match="keep_stream"):
         workflow(name="stream.wrong", keep_stream="yes")(saying.function)  # type: ignore[call-overload]
+
+
+async def test_a_discard_outlives_the_parts_that_are_not_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(live_parts, "_KEPT_S", 0)
+    is_read = asyncio.Event()
+
+    async def speak() -> None:
+        await say("first")
+        await is_read.wait()
+        await break_off()
+
+    @workflow(name="stream.slow_reader")
+    async def flow(ctx: Context) -> None:
+        await ctx.step(speak)
+
+    async with connect(tmp_path / "runs.db") as client:
+        engine = client._engine
+        assert isinstance(engine, EmbeddedEngine)
+        [first] = await read(execution := await flow.start(), count=1)
+        is_read.set()
+        await until(lambda: not engine.store.here.rows("SELECT 1 FROM parts WHERE attempt = 1"))
+        assert told(await read(execution, first.cursor)) == ["gap", "discard", "end"]

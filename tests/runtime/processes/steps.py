@@ -245,3 +245,9 @@ def fail_with_own_text(item: str) -> None:
             return f"no {item}"
 
     raise OutOfStock
+
+
+@step(process=True)
+def break_off() -> None:
+    current_step().send("half")
+    raise ConnectionError("lost")

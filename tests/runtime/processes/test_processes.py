@@ -182,6 +182,26 @@ async def test_what_a_step_sends_arrives_while_it_runs(marker: Path) -> None:
 
 
 @pytest.mark.slow
+async def test_a_failure_discards_what_the_step_has_sent() -> None:
+    async with testing.connect():
+        execution = await calls.start("break_off", [])
+        assert [one.kind async for one in execution.stream()] == ["part", "discard", "end"]
+
+
+@pytest.mark.slow
+async def test_the_killed_loser_of_a_race_discards_what_it_has_sent(marker: Path) -> None:
+    @workflow(name="process_loses", keep_stream=True)
+    async def flow(ctx: Context) -> None:
+        await ctx.first(ctx.step(steps.stream, str(marker)), ctx.wait_for_message("stop"))
+
+    async with testing.connect():
+        stream = (execution := await flow.start()).stream()
+        await anext(stream)
+        await execution.send("stop", "now")
+        assert [one.kind async for one in stream] == ["discard", "end"]
+
+
+@pytest.mark.slow
 async def test_the_answer_to_callback_url_arrives() -> None:
     async with testing.connect():
         with pytest.raises(RunFailedError, match=r"NotSupportedError.*osp serve"):

@@ -19,6 +19,7 @@ from pydantic import BaseModel, Field
 from osprotocol import Context, TerminalError, connect, workflow
 from osprotocol._services.accounts.tokens import Tokens
 from osprotocol._values.redaction import MASK, redact, redact_json, redact_text
+from osprotocol.agents._streaming import as_part, send_final
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.auth import csrf, passwords
@@ -589,3 +590,19 @@ async def test_a_viewer_gets_no_secret_from_any_cursor_of_a_stream() -> None:
         assert "".join(one["data"] for one in items[1:-3]) == f"use {MASK} at http://localhost:80"
         for number, item in enumerate(items, 1):
             assert await items_after(item["cursor"]) == items[number:]
+
+
+@workflow(name="ending-with-secrets", keep_stream=True)
+async def ending_with_secrets(ctx: Context) -> None:
+    send_final("tool", "1/1", map(as_part, ["password=can", "ary"]))
+    raise ValueError("password=canary")
+
+
+async def test_a_viewer_gets_no_secret_from_the_final_parts_or_the_error_of_a_stream() -> None:
+    async with world() as it, it.http("viewer") as http:
+        run = await it.client.create_run(ending_with_secrets).start()
+        text = (await http.get(f"/api/v1/runs/{run.id}/stream")).text
+    *parts, end = [json.loads(one.partition("data: ")[2])["data"] for one in text.split("\n\n") if one[:4] == "id: "]
+    assert "canary" not in text
+    assert "".join(parts) == end["error"]["message"] == f"password={MASK}"
+    assert end["error"].items() < end.items()

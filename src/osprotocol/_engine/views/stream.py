@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from osprotocol._engine.views.events import shown_event
 from osprotocol._engine.views.parts import RunFollower
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.pools.parts import NUMBERS
+from osprotocol._runtime.core.pools.parts import NO_TRY, NUMBERS
 from osprotocol._store.interface import Reader
 from osprotocol._store.kept_parts import Segment, segments_in
 from osprotocol._store.transaction import event_of_row
@@ -147,7 +147,8 @@ class StreamReader(RunFollower[StreamItem | Event]):
         latest = self._tries.get(step)
         if latest is None or (latest.epoch, latest.attempt) != (epoch, segment.attempt):
             may_repeat = segment.attempt > 1 or epoch > self._after.number // NUMBERS
-            if latest.has_parts if latest else (may_repeat and segment.position and not self._is_past_known):
+            may_be_deleted = not self._is_past_known or (segment.attempt == NO_TRY and self._after.event)
+            if latest.has_parts if latest else (may_repeat and segment.position and may_be_deleted):
                 yield from self._item(segment, first, _DISCARD, None)
             redactor = None if self._fully is None else PieceRedactor(fully=self._fully)
             latest = self._tries[step] = _Try(epoch, segment.attempt, redactor)

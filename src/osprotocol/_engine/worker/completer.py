@@ -113,6 +113,7 @@ class Completer:
                 self._logs.recount(attempt.claim.key)
 
         self._logs.flush()
+        self._host.running.parts.store_endings()
         attempt.out.transact(begin, done)
 
     def _finish(self, attempt: Attempt, command: c.Command, causes: Sequence[str] = ()) -> None:
@@ -137,6 +138,8 @@ class Completer:
             if isinstance(operation.error, StoreError):
                 attempt.claim.release()
 
+        if self._host.running.parts.ended:
+            self._host.running.parts.store_endings()
         self._logs.flush()  # first, so that a reader who sees the end can read the whole log
         if isinstance(command, c.Fail):
             if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
@@ -215,6 +218,8 @@ class Completer:
             command = await self._failure(attempt, error)
             if not attempt.claim.is_over:
                 self._logs.flush()
+                for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
+                    self._host.running.parts.discard(parts)
                 attempt.residence.leave(command, passed)
             return
         attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")

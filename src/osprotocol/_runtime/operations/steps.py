@@ -183,10 +183,11 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
         begun = asked.begun  # the step is from an earlier attempt, so its position has only the request
     is_opened = begun is not None and begun.type == "request.opened"
     answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_opened)
+    if uncertain is None:
+        attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
     if answer is None:
         return None
     if not answer.startswith(ACCEPT):
-        attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
         entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
         await attempt.journal.conclude(branch, entry)
         return entry
@@ -341,6 +342,7 @@ async def _try(
     if enter_span is not None:
         variables.run(enter_span)
     outcome: tuple[bytes, Any] | None = None
+    is_cleanup = attempt.cancellation.is_delivered
     try:
         if definition.options.process:
             return (outcome := await within(variables, _in_process(call, current, timer, args, kwargs)))
@@ -379,8 +381,8 @@ async def _try(
     finally:
         if timer is not None:
             timer.cancel()
-        has_failed = outcome is None and not (attempt.cancellation.is_delivered and current.cancelled.is_set())
-        attempt.end_step(branch, current, has_failed=has_failed)
+        is_cancelled = attempt.cancellation.is_delivered and not is_cleanup
+        attempt.end_step(branch, current, has_failed=outcome is None and not is_cancelled)
 
 
 async def _in_process(

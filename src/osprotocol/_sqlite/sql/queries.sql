@@ -104,7 +104,7 @@ ORDER BY number;
 -- name: heads_of_run
 SELECT number, at, type, status, position, name, started_at,
        CASE WHEN type IN ('run.started', 'run.continued', 'run.completed', 'step.completed', 'request.completed',
-         'request.changed', 'value.recorded', 'state.published', 'call.answered') THEN NULL
+         'request.changed', 'value.recorded', 'state.published', 'call.answered', 'patch.taken') THEN NULL
             WHEN type = 'child.completed' AND json_valid(value) THEN json_object('status', value ->> '$.status')
             ELSE value END, title
 FROM journal WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
@@ -138,7 +138,7 @@ SELECT 1 WHERE ? IS NULL;
 -- name: drop_parts
 DELETE FROM parts WHERE rowid IN (
   SELECT p.rowid FROM json_each(?) JOIN parts p ON p.run = value ->> 0 AND p.position = value ->> 1 AND p.number <= value ->> 2
-);
+) AND data IS NOT '[]';
 
 -- The key of a message is in its topic, from the first comma on.
 -- name: count_unread

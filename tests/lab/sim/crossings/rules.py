@@ -8,10 +8,14 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from itertools import takewhile
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._engine.views.stream import StreamReader
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event
+from osprotocol._sqlite.reader import SqliteReader
+from osprotocol.protocol._stream import StreamItem
 from tests.lab.sim.account import NOTICED_US
 from tests.lab.sim.crossings.runs import Asked, Run
 from tests.lab.sim.node import Node
@@ -24,6 +28,8 @@ _EXPECTED_ERRORS = {
     *("ConnectionError", "StepFailedError", "StepTimedOutError", "PartialFailureError"),
     *("ChildFailedError", "RunTimedOutError"),
 }
+_STREAMING = "SELECT run FROM kept_parts UNION SELECT run FROM parts WHERE event IS NOT NULL"
+_JOURNAL = "SELECT number, type, position, name FROM journal WHERE run = ? ORDER BY number"
 _WARNINGS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'warning'"
 
 
@@ -259,3 +265,25 @@ def dropped_answers(ledger: Ledger) -> Iterator[str]:
                 ((message,),) = ledger.world.rows("SELECT message FROM requests WHERE id = ?", asked.id)
                 if not message or asked.id not in json.dumps(ledger.world.rows(_WARNINGS, run.id)):
                     yield f"the answer to {asked.id} ({asked.prompt}) was accepted and dropped without a word"
+
+
+def remaining_parts(ledger: Ledger) -> Iterator[str]:
+    """When a reader of the stream passes the failure of a try, it has been told to discard that try's parts."""
+    database = SqliteReader(Path("simulated"), ledger.world.reader)
+    for (run,) in ledger.world.rows(_STREAMING):
+        if (state := database.load(run)) is None:
+            continue
+        reader = StreamReader(state, None)
+        found = reader.read(database)
+        while reader.has_more:
+            found += reader.read(database)
+        items, chapter = [one for one in found if isinstance(one, StreamItem)], ""
+        for number, kind, position, name in ledger.world.rows(_JOURNAL, run):
+            if kind == "run.continued":
+                chapter = f"{name}:"
+            elif kind in ("step.failed", "step.retrying"):
+                own = [one for one in items if one.key == chapter + position and int(one.cursor.split("-")[0]) < number]
+                if own and own[-1].kind == "part":
+                    yield f"a reader of run {state.id} keeps parts of step {position} after its failure, event {number}"
+                elif own:
+                    ledger.world.mark("the parts of a failed try were discarded")

@@ -278,6 +278,7 @@ class Crossing:
             ledger.look()
             ledger.report(*late_votes(world), *early_timers(world))
             ledger.report(*rules.forgotten_replies(ledger), *rules.dropped_answers(ledger))
+            ledger.report(*rules.remaining_parts(ledger))
         if not world.problems and self._draw.features & {"task.keep", "workflow.keep"}:
             self._outlast_keep()
         if world.problems:

@@ -26,8 +26,8 @@ from osprotocol.errors import EngineClosedError
 
 NUMBERS: Final = 10**9
 """A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
-_NO_TRY = 2**31 - 1
-"""The number of a try without parts, which makes readers discard those of the try before."""
+NO_TRY: Final = 2**31 - 1
+"""The number of a try without parts, which makes readers discard those of the try before. Its row outlives them."""
 _ROUND_S = 0.05
 _FREE = 4
 """After a write of parts, the next one waits this many times as long as the write took."""
@@ -73,7 +73,7 @@ class StepParts:
         is_kept: the run keeps its stream, so the buffer is bounded by KEPT_STREAM_BYTES instead.
     """
 
-    def __init__(self, journal: Journal, name: str, position: str, attempt: int, dropped: int = 0) -> None:
+    def __init__(self, journal: Journal, name: str, position: str, attempt: int) -> None:
         self.journal = journal
         self.run, self.out, self.chapter = journal.claim, journal.out, journal.replay.chapter
         self.name, self.position, self.attempt = name, position, attempt
@@ -82,8 +82,8 @@ class StepParts:
         self._is_over = False
         self._waiting: deque[bytes] = deque()
         self._stored: deque[tuple[int, int, int]] = deque()
-        self._bytes = self._stored_parts = self._stored_bytes = self.taken = 0
-        self.sent, self.history = dropped, SentParts()
+        self._bytes = self._stored_parts = self._stored_bytes = self.sent = self.taken = 0
+        self.history = SentParts()
 
     def add(self, part: bytes, draft: object = None) -> bool:
         """Buffer a part, unless the try has ended. Return whether the buffer was empty before."""
@@ -102,14 +102,19 @@ class StepParts:
                 self._bytes -= len(self._waiting.popleft())
             return len(self._waiting) == 1
 
-    def without(self, draft: object) -> StepParts:
-        """Return a buffer that sends the try's parts again, except those of a draft."""
+    def forget(self, draft: object) -> bool:
+        """Leave a draft out of what is sent `again`. Return whether readers may have parts of it."""
         with self._lock:
-            again = StepParts(self.journal, self.name, self.position, self.attempt, self.history.dropped)
-            for owner, part in self.history:
-                if owner is not draft:
-                    again.add(part, owner)
-            return again
+            return self.history.forget(draft)
+
+    def again(self) -> StepParts:
+        """Return a buffer that takes over the history, and sends it again. No part may be added meanwhile."""
+        again = StepParts(self.journal, self.name, self.position, self.attempt)
+        again.sent = self.history.dropped
+        for _, part in self.history:
+            again.add(part)
+        again.history, self.history = self.history, SentParts()
+        return again
 
     def take(self, *, is_over: bool = False) -> tuple[int, list[bytes]]:
         """Empty the buffer. Return how many parts were sent before the buffered ones, and the buffered ones."""
@@ -142,10 +147,10 @@ class SentParts(deque[tuple[object, bytes]]):
     """
 
     dropped = _bytes = 0
-    _most_bytes = kept_parts.ROW_BYTES
+    _most_bytes = limits.PART_BYTES_PER_STEP
 
     def add(self, draft: object, part: bytes) -> None:
-        """Note a part. Few are kept until the try has a draft."""
+        """Note a part. Fewer are kept until the try has a draft."""
         if draft is not None:
             self._most_bytes = limits.KEPT_STREAM_BYTES
         self.append((draft, part))
@@ -153,6 +158,14 @@ class SentParts(deque[tuple[object, bytes]]):
         while self._bytes > self._most_bytes:
             self._bytes -= len(self.popleft()[1]) + _BYTES_PER_PART
             self.dropped += 1
+
+    def forget(self, draft: object) -> bool:
+        """Remove the parts of a draft. Return whether it may have had any."""
+        before, others = len(self), [one for one in self if one[0] is not draft]
+        self.clear()
+        self.extend(others)
+        self._bytes = sum(len(part) + _BYTES_PER_PART for _, part in others)
+        return len(others) < before + self.dropped
 
 
 def _is_too_much(parts: int, size: int) -> bool:
@@ -215,6 +228,7 @@ class LiveParts:
 
     Attributes:
         run_by_wakeup: the wakeup event of each reader, with the key of its run; set when more parts are stored.
+        ended: by run and position, the tries whose end markers are yet to be stored.
     """
 
     def __init__(self, writer: Writer) -> None:
@@ -229,7 +243,7 @@ class LiveParts:
         self._free_at = 0.0
         self._batch: _Batch | None = None
         self._round = self._in_flight = 0
-        self._ended: list[StepParts] = []
+        self.ended: dict[tuple[int, str], StepParts] = {}
         self._old: list[Deletion] = []
         self._older: list[Deletion] = []
         self._deletion_timer: asyncio.TimerHandle | None = None
@@ -259,6 +273,8 @@ class LiveParts:
 
     def _take(self, step: StepParts, *, is_over: bool = False) -> None:
         """Move the buffered parts of a step into the next batch."""
+        if (step.run.key, step.position) in self.ended:  # or the end of an earlier try would end this one
+            self.store_endings()
         taken = step.taken
         before, parts = step.take(is_over=is_over)
         if before > taken:  # an unused number is a gap in the stream
@@ -311,27 +327,29 @@ class LiveParts:
             self._schedule_deletion(self._row(step, 0, 1, None))
             return
         self._take(step, is_over=True)
-        if not self._ended:
-            self._loop.call_soon(self._store_endings)
-        self._ended.append(step)
+        if not self.ended:
+            self._loop.call_soon(self.store_endings)
+        self.ended[step.run.key, step.position] = step
 
     def discard(self, step: StepParts, *, is_replaced: bool = False) -> None:
         """End a try, and withdraw all parts with its name and position. If it `is_replaced`, others follow at once."""
         self.end(step)
         if step.run.is_over:
             return
-        mark = StepParts(step.journal, step.name, step.position, _NO_TRY)
+        mark = StepParts(step.journal, step.name, step.position, NO_TRY)
         if step.is_kept:
             self._keep(mark, [(1, "[]")])
         else:
             self._next_batch().rows.append(self._row(mark, 0, 1, "[]"))
         if is_replaced:
-            self._store_endings()
+            self.store_endings()
 
-    def _store_endings(self) -> None:
+    def store_endings(self) -> None:
+        """Store the end markers. They release text that a redactor holds back, so they must precede the run's end."""
         self._batch = None  # the previous batch may be queued before the outcomes
-        ended, self._ended = self._ended, []
-        for step in ended:
+        ended, self.ended = self.ended, {}
+        for step in ended.values():
+            step.out.end_group()
             row = self._row(step, step.sent, 1, None)
             self._next_batch().rows.append(row)
             self._schedule_deletion(row)

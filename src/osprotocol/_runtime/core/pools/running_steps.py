@@ -229,12 +229,14 @@ class RunningStep(CurrentStep):
 
     def withdraw(self, draft: object) -> None:
         """Withdraw the parts of a draft. Readers discard all parts of the step, and get the others again."""
-        self.run.owner.on_loop(self._withdraw, draft)
+        with _sending:
+            if self.parts is not None and self.parts.forget(draft):
+                self.run.owner.on_loop(self._send_again)
 
-    def _withdraw(self, draft: object) -> None:
+    def _send_again(self) -> None:
         if self.parts is not None and not self._is_over:
             with _sending:
-                earlier, self.parts = self.parts, self.parts.without(draft)
+                earlier, self.parts = self.parts, self.parts.again()
             self._steps.parts.discard(earlier, is_replaced=True)
             self._steps.send(self)
 
