@@ -17,6 +17,7 @@ from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until
 from tests.runtime.core.test_stream import saying
+from tests.server.security.test_call_records import SIZES, back_up_a_retry
 from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres
@@ -173,3 +174,10 @@ async def test_a_kept_stream_and_its_cursors_survive_a_move_and_a_backup(tmp_pat
     for place in (url, tmp_path / "copy.db"):
         async with connect(place, worker=False) as client:
             assert await read(await client.get(run.id), items[0].cursor) == items[1:]
+
+
+async def test_a_large_record_of_a_tool_call_moves(tmp_path: Path, url: str) -> None:
+    run = await back_up_a_retry(tmp_path)
+    _transfer.move(tmp_path / "runs.db", read_address(url))
+    async with connect(url) as client:
+        assert await (await client.get(run)).result == SIZES[-1]

@@ -24,7 +24,8 @@ def whole_bytes(holder: Holder) -> int:
 def with_value(holder: Holder, value: Any) -> Holder:
     """A copy with the value in place of its preview."""
     if isinstance(holder, Event):
-        return holder.model_copy(update={"data": _replaced(holder.data, value)})
+        data = value if holder.type == "patch.taken" else _replaced(holder.data, value)
+        return holder.model_copy(update={"data": data})
     if isinstance(holder, StepRecord):
         result = _replaced(holder.result, value) if holder.kind == "request" else value
         return holder.model_copy(update={"result": result})

@@ -69,6 +69,8 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         data = {**event.data, "value": value}  # a large value needs the schema again once it is loaded
     elif event.type.startswith(("request.", "call.")):
         data = _mask_request_values(data)
+    elif event.type == "patch.taken" and (event.name or "").startswith("osprotocol call"):
+        data = dict.fromkeys(data, MASK)  # the types of a tool's values, which declare their secrets, are unknown here
     return redacted.model_copy(update={"data": data})
 
 
