@@ -5,7 +5,8 @@ from typing import Annotated
 
 from chat_model import model
 from fastapi import Body, FastAPI, Header, responses, sse
-from pydantic_ai import Agent, ModelMessage, capture_run_messages
+from pydantic_ai import Agent, ModelMessage, ModelMessagesTypeAdapter, capture_run_messages
+from pydantic_ai.messages import repair_messages
 
 from osprotocol import Context, connect, current_step, workflow
 from osprotocol.agents import Ask
@@ -13,6 +14,7 @@ from osprotocol.agents.pydantic_ai import Durable
 
 agent = Agent(model, name="clerk", capabilities=[Durable({"refund": Ask()}, stream="events")])
 client = connect(worker=False)
+PIECE = 100_000  # characters; a published value holds 1 MiB
 
 
 @agent.tool_plain
@@ -24,12 +26,16 @@ async def refund(order: int) -> str:
 
 @workflow(keep_stream=True, title="{text}")
 async def turn(ctx: Context, text: str, history: list[ModelMessage]) -> None:
-    ctx.publish(question=text)
+    ctx.publish(question=text[:PIECE] + "…" * (len(text) > PIECE))
+    turn_id = str(ctx.uuid())  # a retry of the run has the same
     with capture_run_messages() as messages:
         try:
-            await ctx.host(agent.run(text, message_history=history))
-        finally:  # also after Stop, so that the next turn knows what this one has done
-            ctx.publish(messages=messages)
+            await ctx.host(agent.run(text, message_history=history, run_id=turn_id))
+        finally:  # also after Stop or a failure, so that the next turn knows what this one has done
+            new = [one for one in messages if one.run_id == turn_id]
+            data = ModelMessagesTypeAdapter.dump_json(repair_messages(new)).decode()
+            pieces = {f"messages{at}": data[at : at + PIECE] for at in range(0, len(data), PIECE)}
+            ctx.publish(**pieces, pieces=list(pieces), turn=turn_id)
 
 
 @asynccontextmanager
@@ -49,11 +55,12 @@ async def turns(thread: str) -> list[str]:
 
 @app.post("/threads/{thread}")
 async def say(thread: str, text: Annotated[str, Body()], key: Annotated[str, Body()]) -> str:
-    history = []
-    for run in await turns(thread):  # newest first
+    json_by_turn = {}
+    for run in reversed(await turns(thread)):  # oldest first
         await (execution := await client.get(run)).wait()
-        if history := (await execution.state()).get("messages", []):
-            break
+        if "turn" in (state := await execution.state()):
+            json_by_turn[state["turn"]] = "".join(state[name] for name in state["pieces"])
+    history = [one for data in json_by_turn.values() for one in ModelMessagesTypeAdapter.validate_json(data)]
     return (await turn.with_options(key=key, labels={"thread": thread}).start(text, history)).id
 
 

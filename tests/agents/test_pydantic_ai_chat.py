@@ -3,18 +3,23 @@
 import asyncio
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 
 import pytest
 from playwright.async_api import async_playwright, expect
+from pydantic_ai.models.function import DeltaToolCall
 from pydantic_ai.ui.ag_ui import AGUIEventStream
 from pydantic_ai.ui.vercel_ai import VercelAIEventStream
 
-from osprotocol import testing
+from osprotocol import Context, testing, workflow
+from osprotocol.errors import StepFailedError
 from tests.browser.house import ARGUMENTS, SHELL, find_browser
+from tests.conformance.scenarios.discards import break_off
+from tests.conformance.scenarios.stream import say
 from tests.examples.loading import EXAMPLES, example
 from tests.patience import PATIENCE_S
 from tests.postgres.server import free_port
@@ -23,6 +28,7 @@ from tests.processes.waiting import until_it
 pytestmark = pytest.mark.agents
 
 CHAT = EXAMPLES / "chat"
+PAID, LONG = "Order 7 is refunded.", '😀"\x01 ' * 100_000
 NEEDS_BROWSER = pytest.mark.skipif(not (find_browser() or os.environ.get("OSP_REQUIRE_BROWSER")), reason="no browser")
 
 
@@ -49,6 +55,10 @@ class Model:
         function = {"name": "refund", "arguments": json.dumps({"order": order})}
         calls = order and [{"index": 0, "id": f"call{order}", "type": "function", "function": function}]
         self._write({"content": text, "tool_calls": calls}, "tool_calls" if calls else "stop")
+        self._writer.close()
+
+    def fail(self, message):
+        self._writer.write(f"data: {json.dumps({'error': {'message': message}})}\n\n".encode())
         self._writer.close()
 
     def _write(self, delta, reason=None):
@@ -134,7 +144,14 @@ async def test_the_transcript_survives_reloads_stop_and_a_killed_worker(tmp_path
             await say("Thanks.")
             assert await model.begin("Bye") == ["Order 7 is refunded.", "interrupted, outcome unknown"]
             model.finish(".")
-            await shows("Bye.")
+            lines.append("Bye.")
+            await shows()
+
+            await say("One more thing.")
+            await model.begin("This is withdrawn")
+            await shows("This is withdrawn")
+            model.fail("overloaded")
+            await shows(re.compile(r"^Failed: .*overloaded"))
     assert output.read_text().count("refunding order") == 1
 
 
@@ -159,3 +176,75 @@ async def test_the_scripted_chat_can_be_sent_as_ag_ui_and_in_vercels_format(monk
                 assert [one for one in types if one in wanted] == wanted
                 said = "".join(one["delta"] for one in frames if one["type"] == text)
                 assert said.startswith("A refund needs an approval.Order 7 is refunded.")
+
+
+@asynccontextmanager
+async def chatting(monkeypatch):
+    """Yield a function that takes a turn and approves its refund, and the list of what the model saw last."""
+    seen, keys, failures = [], map(str, range(100)), [ConnectionError("overloaded")]
+
+    async def script(messages, info):
+        seen[:] = [part.content for one in messages for part in one.parts if part.part_kind != "tool-call"]
+        if seen[-1] == "refund":
+            yield {0: DeltaToolCall("refund", '{"order": 7}')}
+        elif seen[-1] == PAID and failures:
+            raise failures.pop()
+        else:
+            for piece in [LONG[:50_000]] * (len(LONG) // 50_000) if seen[-1] == LONG else ["ok"]:
+                yield piece
+
+    async def take_turn(text):
+        execution = await chat.client.get(await chat.say("thread", text, next(keys)))
+        await execution.attend(lambda request: request.approve())
+        return execution
+
+    monkeypatch.delenv("MODEL_URL", raising=False)
+    with example("chat/chat_model.py"), example("chat/chat.py") as chat:
+        chat.model.stream_function = script
+        async with testing.connect() as chat.client:
+            yield take_turn, seen
+
+
+async def test_a_turn_over_1_mib_is_remembered_and_stays_out_of_later_streams(monkeypatch):
+    async with chatting(monkeypatch) as (take_turn, seen):
+        turns = [await take_turn(text) for text in (LONG, "hi", "bye")]
+        assert [one.status for one in turns] == 3 * ["completed"]
+        assert seen == [LONG, LONG, "hi", "ok", "bye"]
+        assert sum([len(one.model_dump_json()) async for one in turns[-1].stream()]) < 5_000
+
+
+@pytest.mark.parametrize("is_retried", [False, True])
+async def test_a_turn_that_paid_and_failed_is_remembered_once(monkeypatch, is_retried):
+    async with chatting(monkeypatch) as (take_turn, seen):
+        failed = await take_turn("refund")
+        assert failed.status == "failed"
+        if is_retried:
+            await (await failed.retry()).result
+        for text in ("hi", "and", "bye"):
+            await take_turn(text)
+        assert seen == ["refund", PAID, *["ok"] * is_retried, "hi", "ok", "and", "ok", "bye"]
+
+
+@workflow(name="chat.fallback", keep_stream=True)
+async def fallback(ctx: Context) -> None:
+    await ctx.wait_for_approval("Begin?")
+    with suppress(StepFailedError):
+        await ctx.step(break_off)
+    await ctx.step(say, "whole")
+
+
+async def test_ui_events_name_the_key_to_discard_and_omit_its_parts_after_the_end():
+    async def told():
+        async for event in recipe.ui_events(execution):
+            if getattr(event, "kind", "") == "request" and not execution.status.is_final:
+                await execution.approve()
+            elif getattr(event, "kind", "") in ("key", "discard"):
+                yield f"{event.kind} {event.value['key']}"
+            elif event.event_kind == "part_end":
+                yield event.part.content
+
+    with example("ui_events.py") as recipe:
+        async with testing.connect():
+            execution = await fallback.start()
+            assert [one async for one in told()] == ["key 2", "half", "discard 2", "key 3", "whole"]
+            assert [one async for one in told()] == ["key 3", "whole"]
