@@ -42,7 +42,7 @@ async def check_start(settings: ServerSettings, services: Services, paths: Seque
     """
     check_starlette(version("starlette"))
     for option, limit in (("--streams", settings.streams), ("--streams-per-person", settings.streams_per_person)):
-        if not isinstance(limit, int) or limit < 0:
+        if type(limit) is not int or limit < 0:
             raise InvalidOptionError(option, f"must be a number of live streams, such as 250, not {limit!r}")
     told = _check_names(settings)
     check_company(settings)

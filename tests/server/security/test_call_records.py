@@ -96,4 +96,6 @@ async def back_up_a_retry(folder):
 async def test_a_large_record_survives_retry_prune_and_backup(tmp_path):
     run = await back_up_a_retry(tmp_path)
     async with connect(tmp_path / "backup.db") as client:
-        assert await (await client.get(run)).result == SIZES[-1]
+        execution = await client.get(run)
+        await execution.attend(lambda request: request.respond("retry"))  # a restored run asks first
+        assert await execution.result == SIZES[-1]
