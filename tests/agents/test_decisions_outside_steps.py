@@ -1,6 +1,7 @@
 """Code that runs outside steps gets no call past the policy, and does not differ on replay without a warning."""
 
 import agents
+import pydantic_ai
 import pytest
 from deepagents import create_deep_agent
 from deepagents.backends import FilesystemBackend
@@ -9,8 +10,10 @@ from langchain_core.embeddings import DeterministicFakeEmbedding
 from langchain_core.tools import tool
 from langchain_core.vectorstores import InMemoryVectorStore
 from langchain_openai import ChatOpenAI
+from pydantic_ai.capabilities import Hooks
 
 from osprotocol.agents import Allow, Ask
+from osprotocol.agents import pydantic_ai as for_pydantic_ai
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.openai import run_agent
 from tests.agents.calls_program import POLICY, SECRET, Shop
@@ -90,6 +93,37 @@ async def test_the_result_that_ends_an_agent_is_sent(provider):
     provider.script, shop = in_turn(call("mail", order=7)), Shop("")
     outcome = await run(shop, [tool(shop.mail, return_direct=True)], Durable(POLICY, stream="events"))
     assert shown(outcome.items) == [("tool_call", "mail", {"order": 7}), ("tool_result", "sent")]
+
+
+@pytest.mark.parametrize("trips", [False, True])
+async def test_the_stream_has_neither_the_words_of_a_guardrail_nor_what_it_rejects(trips, provider):
+    provider.script = lambda prompt: prompt.model
+
+    @agents.output_guardrail
+    async def judge(context, agent, output):
+        await agents.Runner.run(agents.Agent("judge", model="verdict"), output)
+        return agents.GuardrailFunctionOutput(None, trips)
+
+    async def code(ctx):
+        await run_agent(ctx, agents.Agent("clerk", model="answer", output_guardrails=[judge]), "Go.", stream=True)
+
+    assert shown((await in_workflow(code, Shop(""))).items) == ([] if trips else ["answer"])
+
+
+@pytest.mark.parametrize(("filters", "parts"), [(False, ["Good ", "day."]), (True, ["Good day."])])
+async def test_no_token_bypasses_a_filter_on_the_events_of_pydantic_ai(filters, parts, provider):
+    async def hide(ctx, *, stream):
+        async for event in stream:
+            if event.event_kind != "part_delta":
+                yield event
+
+    async def code(ctx):
+        layers = [Hooks(run_event_stream=hide if filters else None), for_pydantic_ai.Durable(stream=True)]
+        async with pydantic_ai.Agent("openai-chat:first", name="clerk", capabilities=layers) as agent:
+            await agent.run("Go.")
+
+    provider.script = in_turn("Good day.")
+    assert [one.data for one in (await in_workflow(code, Shop(""))).items if one.kind == "part"] == parts
 
 
 async def test_a_search_in_a_dynamic_prompt_warns(provider):

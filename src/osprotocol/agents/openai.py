@@ -128,6 +128,7 @@ async def _run(
     current = Scope(
         Options(agent.name, policy or ALLOW_ALL, model or {}, tools or {}, stream, config.model_provider), agent.name
     )
+    current.transcript.stream = stream
     content = [agent.name, input, as_first_seen(options.get("context"))]
 
     async def run() -> RunResult:

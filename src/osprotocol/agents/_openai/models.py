@@ -63,7 +63,7 @@ class _ModelInSteps(Proxy):
             return await self._target.get_response(*args, **kwargs)
 
         async def ask() -> ModelResponse:
-            if self._scope.options.streams:
+            if self._scope.transcript.stream:
                 response = _response_of(await self._events(args, kwargs))
             else:
                 response = await self._target.get_response(*args, **kwargs)
@@ -76,6 +76,7 @@ class _ModelInSteps(Proxy):
         """For `run_streamed`, and agents as tools with ``on_stream``. The events come once they are stored."""
         if is_old_journal():
             raise InvalidOptionError("on_stream", "was not possible in the release that began this run")
+        self._scope.transcript.stream = self._scope.options.streams
 
         async def ask() -> list[Any]:
             events = await self._events(args, kwargs)

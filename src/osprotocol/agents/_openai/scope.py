@@ -101,6 +101,7 @@ class Scope:
         notices: by the id of an edited call, what the model has yet to be told about it.
         response: the items of the model's latest response.
         outputs: by id, those of its function calls that have ended.
+        transcript: what the stream has. As in the SDK, that is nothing for an inner agent without ``on_stream``.
         turn: how many responses there were.
         calls: the records of the latest one's calls.
         objections: by id, what a guardrail says on replay against a call that it had allowed.
@@ -121,7 +122,7 @@ class Scope:
     _grants: dict[tuple[str, str], Outcome] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.transcript = Transcript(self.options.streams, self.agent)
+        self.transcript = Transcript(agent=self.agent)
 
     def record_of(self, call: ToolCall) -> CallRecord:
         """The record of a call of the latest response."""
@@ -129,13 +130,13 @@ class Scope:
 
     def send_results(self, items: Iterable[Any]) -> None:
         """Send the results that the stream lacks, from the items of a conversation."""
-        if self.options.streams == EVENTS:
+        if self.transcript.stream == EVENTS:
             found = (one for one in items if isinstance(one, dict) and "call_id" in one and "output" in one)
             self.transcript.send_results({one["call_id"]: one["output"] for one in found}.items())
 
     def finish(self) -> None:
         """Send the results with which the agent has ended, if it has."""
-        if self.options.streams == EVENTS and self.result is not None and not self.result.interruptions:
+        if self.transcript.stream == EVENTS and self.result is not None and not self.result.interruptions:
             self.send_results(one.raw_item for one in self.result.new_items)
 
     def expect_runner(self) -> None:
