@@ -10,11 +10,14 @@ from langchain_core.embeddings import DeterministicFakeEmbedding
 from langchain_core.tools import tool
 from langchain_core.vectorstores import InMemoryVectorStore
 from langchain_openai import ChatOpenAI
+from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.types import Command
 from pydantic_ai.capabilities import Hooks
 
 from osprotocol.agents import Allow, Ask
 from osprotocol.agents import pydantic_ai as for_pydantic_ai
 from osprotocol.agents.langchain import Durable
+from osprotocol.agents.langgraph import run_graph
 from osprotocol.agents.openai import run_agent
 from tests.agents.calls_program import POLICY, SECRET, Shop
 from tests.agents.suite.scripts import call, in_turn
@@ -124,6 +127,68 @@ async def test_no_token_bypasses_a_filter_on_the_events_of_pydantic_ai(filters, 
 
     provider.script = in_turn("Good day.")
     assert [one.data for one in (await in_workflow(code, Shop(""))).items if one.kind == "part"] == parts
+
+
+async def test_nodes_that_iter_streams_are_sent_once(provider):
+    provider.script, shop = in_turn(call("mail", order=7), "Bye."), Shop("")
+
+    async def code(ctx):
+        layers = [for_pydantic_ai.Durable(POLICY, stream="events")]
+        agent = pydantic_ai.Agent("openai-chat:first", name="clerk", tools=[shop.mail], capabilities=layers)
+        async with agent, agent.iter("Go.") as nodes:
+            async for node in nodes:
+                if hasattr(node, "stream"):
+                    async with node.stream(nodes.ctx) as events:
+                        [one async for one in events]
+
+    expected = [("tool_call", "mail", {"order": 7}), ("tool_result", "sent"), "Bye."]
+    assert shown((await in_workflow(code, shop)).items) == expected
+
+
+async def streamed_graph(tools, *layers):
+    async def code(ctx):
+        graph = create_agent(ChatOpenAI(model="first"), tools, middleware=layers)
+        await run_graph(ctx, graph, {"messages": ["Go."]}, stream="events")
+
+    return shown((await in_workflow(code, Shop(""))).items)
+
+
+async def test_the_agent_in_a_tool_of_a_graph_is_silent(provider):
+    async def expert() -> str:
+        """Ask an expert."""
+        await create_agent(ChatOpenAI(model="inner")).ainvoke({"messages": ["Who?"]})
+        return "Kim"
+
+    provider.script = lambda prompt: SECRET if prompt.model == "inner" else in_turn(call("expert"), "Bye.")(prompt)
+    assert await streamed_graph([expert]) == [("tool_call", "expert", {}), ("tool_result", "Kim"), "Bye."]
+
+
+@pytest.mark.parametrize(("hook", "is_graph"), [("before", True), ("before", False), ("after", False)])
+async def test_what_a_hook_rejects_by_raising_is_not_shown(hook, is_graph, provider):
+    @getattr(middleware, f"{hook}_model")
+    async def reject(state, runtime):
+        if SECRET in state["messages"][-1].text:
+            raise ValueError("personal data")
+
+    provider.script, shop = in_turn(call("refund", order=7) if hook == "before" else SECRET), Shop("")
+    if is_graph:
+        view = await streamed_graph([shop.refund], reject)
+    else:
+        view = shown((await run(shop, [shop.refund], reject, Durable(stream="events"))).items)
+    assert view == [("tool_call", "refund", {"order": 7})] * (hook == "before")
+
+
+async def test_a_rejection_with_which_the_code_resumes_is_sent(provider):
+    provider.script, shop = in_turn(call("mail", order=7), "Bye."), Shop("")
+
+    async def code(ctx):
+        layers = [middleware.HumanInTheLoopMiddleware({"mail": True}), Durable(stream="events")]
+        agent = create_agent(ChatOpenAI(model="first"), [shop.mail], middleware=layers, checkpointer=InMemorySaver())
+        for given in ({"messages": ["Go."]}, Command(resume={"decisions": [{"type": "reject"}]})):
+            await agent.ainvoke(given, {"configurable": {"thread_id": "1"}})
+
+    *events, answer = shown((await in_workflow(code, shop)).items)
+    assert ([one[0] for one in events], answer) == (["tool_call", "tool_result"], "Bye.")
 
 
 async def test_a_search_in_a_dynamic_prompt_warns(provider):

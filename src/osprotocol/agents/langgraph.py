@@ -29,7 +29,7 @@ from osprotocol.agents._langgraph.stopping import save_stopped
 from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.agents._streaming import Stream
 from osprotocol.context import Context
-from osprotocol.errors import InvalidOptionError
+from osprotocol.errors import InvalidOptionError, OSProtocolError
 
 __all__ = ["run_graph"]
 
@@ -127,7 +127,9 @@ async def run_graph(
     ):
         try:
             output = await ctx.host(drive())
-        except BaseException:
+        except BaseException as error:
+            if isinstance(error, Exception) and not isinstance(error, OSProtocolError):
+                run.transcript.skip_results()  # a filter may have rejected them
             run.transcript.stop()
             raise
     run.transcript.flush()

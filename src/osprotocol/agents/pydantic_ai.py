@@ -29,6 +29,7 @@ from pydantic_ai.durable_exec import (
     conversation_id_from_run_id,
     replay_scope,
 )
+from pydantic_ai.exceptions import UsageLimitExceeded
 from pydantic_ai.messages import ModelResponse, ToolCallPart
 from pydantic_ai.models import Model, ModelRequestContext
 from pydantic_ai.output import OutputContext
@@ -49,6 +50,7 @@ from osprotocol.agents._hosted import (
     running_step,
     setting,
     step_name,
+    warn,
     workflow_context,
 )
 from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
@@ -130,6 +132,9 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         run = AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())
         run.transcript = transcript = Transcript(self._streams, self.name)
         run.hides_tokens = bool(self._streams) and any(map(_filters_stream, ctx.capabilities.values()))
+        if run.hides_tokens:
+            text = "a capability wraps the agent's event stream, but the run's stream shows the whole conversation"
+            warn(f"{text}; to hide something there, use after_model_request or after_tool_execute", in_steps=True)
         current_run.set(run)
         try:
             with replay_scope():
@@ -137,16 +142,21 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         except BaseException as error:
             if isinstance(error, Exception):
                 transcript.settle(None)
-            transcript.send_results((*results_in(ctx.messages), *run.results.items()))
+            if not isinstance(error, Exception) or isinstance(error, UsageLimitExceeded):  # no filter has rejected them
+                transcript.send_results(results_in(ctx.messages))
+            transcript.send_results(run.results.items())
             raise
         add_notices(run, result.all_messages())
         transcript.settle(said_in(result.response) if transcript.unsettled else None)
-        transcript.send_results(results_in(result.all_messages()))
+        transcript.send_results((*results_in(result.all_messages()), *run.results.items()))
         return result
 
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
         run = run_of(ctx)
+        if run.transcript.unsettled:  # for a node that `iter` has streamed, this hook comes afterwards
+            run.drafted_step = ctx.run_step
         if isinstance(node, ModelRequestNode):
+            run.results.clear()
             add_notices(run, [node.request])
             mark_unknown_outcomes([*ctx.messages, node.request])
             last = ctx.messages[-1] if run.transcript.unsettled and ctx.messages else None
@@ -154,7 +164,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         elif isinstance(node, CallToolsNode):
             said = said_in(node.model_response)
             run.calls.block_all_but(said.calls)
-            if self._streams and ctx.run_step and not run.transcript.unsettled:  # a hook has answered for the model
+            if self._streams and ctx.run_step != run.drafted_step:  # a hook has answered for the model
                 run.transcript.draft((step_name(f"{self.name}.model"), f"{run.label}/{ctx.run_step}"))
             run.transcript.settle(said)
         return await super().before_node_run(ctx, node=node)

@@ -29,6 +29,7 @@ from osprotocol.agents._langchain.guards import ToolGuards, refusal, tool_guards
 from osprotocol.agents._langchain.warnings import watch_embeddings
 from osprotocol.agents._langgraph.answers import matching_nodes, unmatched
 from osprotocol.agents._langgraph.interrupts import Scratch
+from osprotocol.agents._langgraph.keys import model_call
 from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, call_of, messages_in, node_sender, sender
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.stopping import note_result
@@ -49,15 +50,18 @@ class Turn:
 
     def __init__(self, content: Any, *, is_resumed: bool) -> None:
         outer = sender.get()
-        self._is_in_node = outer is not None and outer.is_step
-        self.transcript = outer.transcript if outer is not None and outer.is_step else GraphTranscript()
+        self._is_in_node = outer is not None and outer.is_step and model_call.get() is None
+        self.transcript = outer.transcript if outer is not None and self._is_in_node else GraphTranscript()
+        self._unsettled: list[Callable[[], None]] = []
         self.durable: Any = None
         self.is_resumed, self._is_interrupted = is_resumed, False
         self._content, self._calls, self._has_asked = content, Response(), False
 
     def join(self, durable: Any, stream: Stream) -> None:
-        """Note the agent's `Durable`, and what it streams."""
+        """Note the agent's `Durable`, and what it streams. In a resumed call, nodes run before that is known."""
         self.durable, self.transcript.stream = durable, self.transcript.stream or stream
+        while stream and self._unsettled:
+            self._unsettled.pop(0)()
 
     @contextmanager
     def ending(self) -> Iterator[None]:
@@ -74,7 +78,11 @@ class Turn:
     async def run_node(self, name: str, invoke: Callable[[], Awaitable[Any]], state: Any, config: Any) -> Any:
         """Run a node, and take in what it returns."""
         transcript, metadata = self.transcript, config["metadata"]
-        own = Sender(transcript, state if transcript.stream or name == "model" else None, is_step=self._is_in_node)
+        own = Sender(
+            transcript,
+            state if transcript.stream or self.durable is None or name == "model" else None,
+            is_step=self._is_in_node,
+        )
         transcript.agent = metadata.get("lc_agent_name") or ""
         try:
             with (
@@ -88,13 +96,14 @@ class Turn:
             self._has_asked = self._is_interrupted = True
             raise
         except Exception:
-            own.withdraw()
+            own.withdraw(with_last=name.endswith((".after_model", ".after_agent")))
             if name != "tools":  # a filter may have rejected them
                 transcript.skip_results()
             raise
-        if transcript.stream:
+        if transcript.stream or (self.durable is None and name.endswith(".after_model")):
             key = digest_of([self._content, metadata["langgraph_step"], [*messages_in(update)][-1:]])
-            own.settle(update, (step_name(name), key))
+            self._unsettled.append(partial(own.settle, update, (step_name(name), key)))
+            self.join(self.durable, transcript.stream)
         if name == "model" and self.durable is not None:
             for answer in [one for one in messages_in(update) if isinstance(one, AIMessage)][-1:]:
                 self._calls, self._has_asked = Response(answer.id, map(call_of, answer.tool_calls)), False

@@ -11,11 +11,13 @@ from uuid import UUID
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.messages import AIMessage, BaseMessage, RemoveMessage, ToolMessage
 from langchain_core.outputs import LLMResult
+from langchain_core.runnables.config import var_child_runnable_config
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.constants import TAG_NOSTREAM
 from langgraph.types import Command
 
 from osprotocol.agents._calls import Call
+from osprotocol.agents._langgraph.keys import model_call
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._transcript import Draft, Said, Transcript
 
@@ -81,8 +83,15 @@ class Sender(BaseCallbackHandler):
     def __init__(self, transcript: GraphTranscript, state: Any = None, *, is_step: bool = False) -> None:
         self.transcript, self.is_step = transcript, is_step
         self.drafts: list[Draft] = []
-        self._earlier = [*messages_in(state)]
+        self._earlier, self._depth = [*messages_in(state)], _depth()
         self._by_run: dict[UUID, Draft] = {}
+
+    @property
+    def ignore_llm(self) -> bool:
+        """As in LangGraph's own stream, a graph that a tool calls is silent. A filter may hide its result."""
+        return self.is_step and model_call.get() is not None and _depth() > self._depth
+
+    ignore_chat_model = ignore_llm
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
         newest = [*takewhile(lambda one: not isinstance(one, AIMessage), reversed(messages[0]))][::-1]
@@ -151,8 +160,10 @@ class Sender(BaseCallbackHandler):
         if message.id is not None:
             transcript.by_id[message.id] = draft
 
-    def withdraw(self) -> None:
-        """Withdraw what the node's models have said and the conversation has not got."""
+    def withdraw(self, *, with_last: bool = False) -> None:
+        """Withdraw what the node's models have said and the conversation has not got, and a rejected message."""
+        if with_last and self._earlier and self._earlier[-1].id in self.transcript.by_id:
+            self.drafts.append(self.transcript.by_id.pop(self._earlier[-1].id))
         while self.drafts:
             self.transcript.fail(self.drafts.pop())
 
@@ -161,6 +172,12 @@ class Sender(BaseCallbackHandler):
 
     def tap_output_iter(self, run_id: Any, output: Iterator[Any]) -> Iterator[Any]:
         return output
+
+
+def _depth() -> int:
+    """How many graphs enclose the one whose task runs here."""
+    config = var_child_runnable_config.get() or {}
+    return str(config.get("metadata", {}).get("langgraph_checkpoint_ns")).count("|")
 
 
 def messages_in(value: Any, depth: int = 4) -> Iterator[BaseMessage]:

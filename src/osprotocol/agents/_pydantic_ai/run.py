@@ -34,6 +34,7 @@ class AgentRun:
         calls: the records of the calls in the model's latest response.
         results: by id, what those calls have returned.
         transcript: what the stream has of the run.
+        drafted_step: the last turn for which a model has written to the stream.
         hides_tokens: a capability filters Pydantic AI's own stream, so ours gets only whole responses.
     """
 
@@ -50,6 +51,7 @@ class AgentRun:
     calls: Response = field(default_factory=Response)
     transcript: Transcript = field(default_factory=Transcript)
     results: dict[str, Any] = field(default_factory=dict)
+    drafted_step: int = 0
     hides_tokens: bool = False
 
     def has_gone_on(self) -> bool:
