@@ -10,15 +10,13 @@ import sys
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
-from claude_agent_sdk import HookMatcher, ResultError, ResultMessage
+from claude_agent_sdk import HookMatcher, ResultError
 
 from osprotocol import Context, Request, testing, workflow
-from osprotocol.agents._decisions import Outcome
-from osprotocol.agents.claude import _Part, _Session, run_claude
-from osprotocol.agents.policy import Allow, Ask, Deny
+from osprotocol.agents.claude import run_claude
+from osprotocol.agents.policy import Allow, Ask
 from tests.agents import claude_program as program
 from tests.agents.pages import WITH_TESTS, blocks_in, check_block
 from tests.agents.suite import Call, Prompt, call, in_turn
@@ -130,23 +128,12 @@ def test_a_person_decides_what_becomes_of_a_killed_session(dies_at: int) -> None
     assert Path("paid").read_text() == "ann\n"
 
 
-async def test_a_policy_answers_claude() -> None:
-    """Each rule becomes an answer of the hook; a subagent cannot ask, and what people decided is final."""
-    policy = {"Read": Allow(), "Write": Deny("Read only."), "Bash": Ask()}
-    decided = {"yes": Outcome(True, {"command": "ls"}, by=("ann",)), "no": Outcome(False, {}, "fraud", ("ann",))}
-
-    async def answer(tool: str, id: str = "new", **more: Any) -> Any:
-        session = _Session(program.options("none"), policy, None, "Help.", [], decided)
-        found = await session._check({"tool_name": tool, "tool_input": {}, **more}, id, None)
-        told = found["hookSpecificOutput"]
-        return told["permissionDecision"], told.get("permissionDecisionReason", told.get("updatedInput"))
-
-    assert await answer("Read") == ("allow", None)
-    assert await answer("Write") == ("deny", "Read only.")
-    assert await answer("Bash") == ("defer", None)
-    assert (await answer("Bash", agent_id="1"))[0] == "deny"
-    assert await answer("Bash", "yes") == ("allow", {"command": "ls"})
-    assert await answer("Bash", "no") == ("deny", "fraud")
+async def test_a_subagent_cannot_ask():
+    agent = call("Agent", description="Pay", prompt="Help.", subagent_type="general-purpose", run_in_background=False)
+    policy = {"Bash": Ask(), "*": Allow()}
+    text, asked = await outcome(lambda one: in_turn(pay("ann") if "Help." in one.users else agent)(one), policy)
+    assert "a subagent cannot ask" in text
+    assert (asked, paid()) == ([], [])
 
 
 @pytest.mark.parametrize(
@@ -204,14 +191,12 @@ async def test_the_limit_in_dollars_counts_for_the_whole_session():
     assert asked == ["ann"]
 
 
-def test_an_older_session_stays_in_its_files() -> None:
-    """What it said before is not in the journal, so it is continued where it is, and forked only once."""
-    options = replace(program.options("none"), resume="old", fork_session=True)
-    first = _Session(options, None, None, "Go on.", [], {})._options
-    assert (first.resume, first.fork_session, first.session_store) == ("old", True, None)
-    past = [_Part(ResultMessage("success", 0, 0, False, 1, "new"))]
-    then = _Session(options, None, None, "Go on.", past, {})._options
-    assert (then.resume, then.fork_session, then.session_store) == ("new", False, None)
+async def test_file_checkpoints_stay_on_the_machine():
+    Path("paid").write_text("ann")
+    path = str(Path.cwd() / "paid")
+    script = in_turn(pay(""), call("Read", file_path=path), call("Write", file_path=path, content="bob"))
+    await outcome(script, {"Bash": Ask(), "Read": Allow(), "Write": Allow()}, enable_file_checkpointing=True)
+    assert [one.read_text() for one in Path.cwd().glob("config/file-history/*/*")] == ["ann\n"]
 
 
 @pytest.mark.parametrize("block", blocks_in("claude.md"), ids=str)

@@ -1,0 +1,191 @@
+"""Keeps the record of each call that Claude makes, and continues a session from these records."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from contextlib import suppress
+from contextvars import ContextVar
+from copy import copy
+from typing import Any
+from uuid import uuid4
+
+from claude_agent_sdk import ClaudeAgentOptions, Message, ToolResultBlock
+from mcp.server.lowlevel import server as mcp_server
+
+from osprotocol.agents._claude.transcript import Call, Transcript, blocks_of
+from osprotocol.agents._hosted import setting, warn
+
+STALE = (
+    "This call belongs to an earlier turn, and its outcome is unknown here: it may have run, or have been rejected. "
+    "Do not make it again unless the user asks for it."
+)
+_INTERRUPTED = "This call was interrupted, and its outcome is unknown. Make the same call again to finish it."
+_NOT_BEGUN = "The session was interrupted before this call began. Make it again."
+_RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
+RESPONSE_S, _SUBAGENT_S, _FIRST_ENTRY_S = 600, 60, 10
+"""How long a call waits for its entry in the transcript. Claude may be receiving the rest of the response."""
+_meta: ContextVar[Any] = ContextVar("osprotocol_mcp_meta", default=None)
+
+
+class Calls:
+    """The calls of one Claude process.
+
+    Attributes:
+        resumed: the call that Claude makes before it asks its model.
+        checked: those that Claude has asked about.
+        directory: of Claude's shell, relative to `root`.
+    """
+
+    def __init__(self, options: ClaudeAgentOptions, transcript: Transcript, key: str, *, shares_key: bool) -> None:
+        self._transcript, self._key, self._shares_key = transcript, key, shares_key
+        has_settings = options.setting_sources != [] or options.settings or options.plugins
+        self._may_filter = bool(has_settings or (options.hooks or {}).get("PostToolUse"))
+        self._first_entry_s = _FIRST_ENTRY_S
+        self._unanswered: list[Call] = []
+        self._cut_off: list[Call] = []
+        self.root, self.directory = os.path.realpath(options.cwd or "."), "."
+        self.resumed: Call | None = None
+        self.checked: list[Call] = []
+
+    def close_earlier_turn(self) -> None:
+        """Answer the call at which an earlier turn has stopped. Claude would make it."""
+        for call in self._open():
+            if call.is_for_caller and "result" not in call.record.fields:
+                self.resumed = call
+            elif call.is_deferred:
+                self._answer(call, STALE, is_ours=False)
+
+    def write_results(self) -> None:
+        """Add the results that only the records have to the transcript."""
+        for call in self._open():
+            if "result" in call.record.fields:
+                self._answer(call)
+
+    def recover(self) -> None:
+        """Leave one open call, since Claude resumes no more. The model is told to repeat the others."""
+        self.write_results()
+        transcript, left = self._transcript, self._open()
+        self.resumed = resumed = min(left, key=lambda one: one.record.key is None, default=None)
+        for call in left:
+            if call is not resumed:
+                self._answer(call, _INTERRUPTED if call.record.key else _NOT_BEGUN)
+        if resumed is not None and not resumed.is_deferred:
+            note = {"toolUseID": resumed.id, "toolName": resumed.tool, "toolInput": resumed.arguments}
+            hook = {"type": "hook_deferred_tool", "hookName": "settings", "hookEvent": "PreToolUse"}
+            transcript.write(type="attachment", attachment=hook | note | {"permissionMode": "default"})
+        ended = {name for name, entries in transcript.files.items() if not name or _has_answered(entries)}
+        for call in transcript.calls:
+            fields = call.record.fields
+            if "key" in fields and call is not resumed and (call.file not in ended or "result" not in fields):
+                self._cut_off += [] if fields.get("repeated") else [call]
+        for call in (*transcript.calls, *filter(None, [resumed])) if transcript.added else ():
+            self.directory = call.record.fields.get("directory", self.directory)
+
+    def _open(self) -> list[Call]:
+        return [one for one in self._transcript.calls if one.is_open and not one.file]
+
+    def _answer(self, call: Call, otherwise: str = "", *, is_ours: bool = True) -> None:
+        fields = call.record.fields
+        result = {"content": fields.get("result", otherwise), "is_error": fields.get("failed", True)}
+        content = [{"type": "tool_result", "tool_use_id": call.id, **result}]
+        if notice := fields.get("answer", {}).get("hookSpecificOutput", {}).get("additionalContext"):
+            content.append({"type": "text", "text": notice})
+        self._transcript.write(is_ours=is_ours, type="user", message={"role": "user", "content": content})
+
+    async def find(self, asked: Any) -> Call:
+        """The call that a hook is asked about, once the transcript has the response that made it."""
+        transcript, id, agent = self._transcript, asked["tool_use_id"], asked.get("agent_id", "")
+
+        def look() -> Call | None:
+            taken = {(one.response, one.place) for one in self.checked}
+            own = (one for one in transcript.calls if (agent in one.file if agent else not one.file) and one.is_open)
+            return next((one for one in own if one.id == id and (one.response, one.place) not in taken), None)
+
+        limit_s = (_SUBAGENT_S if agent else RESPONSE_S) if transcript.added else self._first_entry_s
+        call = self.resumed if self.resumed and self.resumed.id == id and not self.checked else None
+        with suppress(TimeoutError):
+            async with asyncio.timeout(limit_s):
+                while (call := call or look()) is None:
+                    transcript.grown.clear()
+                    await transcript.grown.wait()
+        if transcript.is_closed:
+            await asyncio.Event().wait()  # until the process is stopped
+        if call is None:
+            warn("Claude reports no transcript for a call, so a retry may repeat it with another key", in_steps=True)
+            call, self._first_entry_s = Call(agent, str(uuid4()), 0, id, asked["tool_name"], asked["tool_input"]), 0
+        self.checked.append(call)
+        self._unanswered.append(call)
+        transcript.record()
+        same = (one for one in self._cut_off if (one.tool, one.arguments) == (call.tool, call.arguments))
+        if not call.record.fields and (earlier := next(same, None)) is not None:
+            self._cut_off.remove(earlier)
+            call.record.update(**earlier.record.fields)
+            earlier.record.update(repeated=True)
+        return call
+
+    def give_key(self, call: Call, *, is_approved: bool) -> None:
+        """Give a call its key. An approved one has that of its step, as in the releases up to 0.3.0."""
+        if call.record.key is None:
+            own = f"{self._key}:{call.response[:8]}{call.place}"
+            call.record.keep_key(self._key if is_approved or self._shares_key else own)
+
+    def running(self, id: str | None, agent: str = "") -> Call | None:
+        """The newest call with an id."""
+        return next((one for one in reversed(self.checked) if one.id == id and agent in one.file), None)
+
+    def current_key(self) -> str:
+        """The key of the call that an in-process tool executes here; elsewhere, that of the step."""
+        request = mcp_server.request_ctx.get(None) if hasattr(mcp_server, "request_ctx") else None  # mcp 1
+        meta = dict((_meta.get() if request is None else request.meta) or {})
+        call = self.running(meta.get("claudecode/toolUseId"), meta.get("claudecode/agentId", ""))
+        return (call.record.key if call else None) or self._key
+
+    async def commit(self, call: Call, asked: Any, **fields: Any) -> None:
+        """Store fields, with the directory that a hook reports. Claude waits for that hook."""
+        if not call.file:
+            self.directory = fields["directory"] = os.path.relpath(asked["cwd"], self.root)  # noqa: ASYNC240 - no I/O
+        await asyncio.wrap_future(call.record.commit(**fields))
+
+    async def after_call(self, asked: Any, id: str | None, context: Any) -> Any:
+        """Commit a call. Other hooks may yet change its result."""
+        if (call := self.running(id, asked.get("agent_id", ""))) is not None and not asked.get("is_interrupt"):
+            result = asked.get("tool_response")
+            is_final = call.tool.startswith("mcp__") and isinstance(result, list | str) and not self._may_filter
+            result = asked.get("error", result if is_final else _RESULT_LOST)
+            await self.commit(call, asked, result=result, failed="error" in asked)
+        return {}
+
+    async def after_batch(self, asked: Any, id: str | None, context: Any) -> Any:
+        """Commit the results as the model receives them, before it does."""
+        for one in {one["tool_use_id"]: one for one in asked["tool_calls"]}.values():
+            if (call := self.running(one["tool_use_id"], asked.get("agent_id", ""))) and "tool_response" in one:
+                await self.commit(call, asked, result=one["tool_response"])
+        return {}
+
+    def note(self, message: Message) -> None:
+        """Store the results in a message. A resumed call is in no batch, and a batch may take long to end."""
+        for block in getattr(message, "content", ()):
+            if isinstance(block, ToolResultBlock):
+                for call in [one for one in self._unanswered if one.id == block.tool_use_id][:1]:
+                    self._unanswered.remove(call)
+                    call.record.commit(result=block.content or "", failed=bool(block.is_error))
+
+
+def _has_answered(entries: list[Any]) -> bool:
+    said = [one for one in entries if one["type"] in ("user", "assistant")][-1:]
+    return any(one["type"] == "assistant" and not blocks_of(one, "tool_use") for one in said)
+
+
+def with_call_ids(config: Any) -> Any:
+    """A copy of an in-process server, whose tools can tell which call they execute."""
+
+    async def note_call(request: Any, call_next: Any) -> Any:
+        with setting(_meta, request.meta):
+            return await call_next(request)
+
+    if not hasattr(config.get("instance"), "middleware"):
+        return config
+    server = copy(config["instance"])
+    server.middleware = [note_call, *server.middleware]
+    return config | {"instance": server}

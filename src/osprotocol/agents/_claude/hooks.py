@@ -1,0 +1,149 @@
+"""The hooks with which Claude asks whether it may make a call."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from claude_agent_sdk import ClaudeAgentOptions, HookMatcher
+from claude_agent_sdk.types import HookCallback
+
+from osprotocol.agents._claude.calls import RESPONSE_S, STALE, Calls
+from osprotocol.agents._claude.transcript import Call
+from osprotocol.agents._decisions import Outcome, edit_notice
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
+
+_OUTPUT_TOOL = "StructuredOutput"
+"""How Claude hands over the result for `output_format`. It has no effect, so only a rule that names it counts."""
+_MODES_THAT_PROMPT = ("default", "acceptEdits")
+_CHANGES_DIRECTORY = re.compile(r"\b(cd|pushd|popd)\b")
+
+
+class Hooks:
+    """The hooks of one Claude process.
+
+    Attributes:
+        decision: what people said about the resumed call.
+        earlier_answers: what the user's hooks said about it, by their place in the options.
+        deferred: the calls that the policy has deferred.
+        denial: the reason for which no call is allowed now.
+        failure: ends the session.
+    """
+
+    def __init__(self, options: ClaudeAgentOptions, policy: Policy | None, calls: Calls) -> None:
+        self._given, self._policy, self._calls = options, policy, calls
+        self._answers_by_id: dict[str | None, dict[str, Any]] = {}
+        self._asked: set[str] = set()
+        self.decision: Outcome | None = None
+        self.earlier_answers: dict[str, Any] = {}
+        self.deferred: list[Call] = []
+        self.denial: str | None = None
+        self.failure: Exception | None = None
+        self.is_prompted = False
+
+    def matchers(self) -> Any:
+        """The user's hooks and ours."""
+        hooks: dict[Any, list[HookMatcher]] = dict(self._given.hooks or {})
+        hooks["PreToolUse"] = [
+            replace(matcher, hooks=[partial(self._once, f"{at}.{n}", hook) for n, hook in enumerate(matcher.hooks)])
+            for at, matcher in enumerate(hooks.get("PreToolUse", ()))
+        ]
+        # Also without a policy: if this process dies, Claude cannot ask the hook any more, and calls no tool.
+        ours = {"PreToolUse": self._check, "UserPromptSubmit": self._prompted, "PostToolBatch": self._calls.after_batch}
+        for event, hook in (
+            ours | dict.fromkeys(("PostToolUse", "PostToolUseFailure"), self._calls.after_call)
+        ).items():
+            hooks[event] = [*hooks.get(event, ()), HookMatcher(hooks=[hook], timeout=2 * RESPONSE_S)]
+        return hooks
+
+    async def _prompted(self, asked: Any, id: str | None, context: Any) -> Any:
+        self.is_prompted = True
+        return {}
+
+    async def _once(self, place: str, hook: HookCallback, asked: Any, id: str | None, context: Any) -> Any:
+        """Claude asks a hook of the user's again when it resumes a call. The hook hears only of changed arguments."""
+        call, is_first = self._calls.resumed, place not in self._asked
+        self._asked.add(place)
+        if call is not None and is_first and (call.id, call.tool) == (id, asked["tool_name"]):
+            if self.decision is not None and self.decision.arguments != asked["tool_input"]:
+                asked, place = {**asked, "tool_input": self.decision.arguments}, f"{place} edited"
+            if place in self.earlier_answers:
+                return self.earlier_answers[place]
+        answer = await hook(asked, id, context)
+        # Waiting for the record would count toward the hook's timeout.
+        if (call := self._calls.running(id, asked.get("agent_id", ""))) is None or "result" in call.record.fields:
+            self._answers_by_id.setdefault(id, {})[place] = answer
+        else:
+            call.record.commit(hooks=call.record.fields.get("hooks", {}) | {place: answer})
+        return answer
+
+    async def _check(self, asked: Any, id: str | None, context: Any) -> Any:
+        """Claude asks whether it may call a tool. Without an answer, its own rules decide."""
+        if not (self.is_prompted or self._calls.resumed):
+            return _answer("deny", permissionDecisionReason=STALE)
+        try:
+            call = await self._calls.find(asked)
+            answer = self._verdict(call, asked)
+            kind = answer.get("hookSpecificOutput", {}).get("permissionDecision")
+            if kind not in ("deny", "defer"):
+                self._calls.give_key(call, is_approved=call is self._calls.resumed and self.decision is not None)
+            hooks = call.record.fields.get("hooks", {}) | self._answers_by_id.pop(id, {})
+            await self._calls.commit(call, asked, answer=answer, hooks=hooks)
+        except Exception as error:  # noqa: BLE001 - Claude would go on without the policy
+            self.failure = error
+            return _answer("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
+        return answer
+
+    def _verdict(self, call: Call, asked: Any) -> dict[str, Any]:
+        tool, fields = asked["tool_name"], call.record.fields
+        if "result" in fields:  # a subagent has begun again
+            return _answer("deny", permissionDecisionReason=f"This call was made before. Result: {fields['result']}")
+        if call is self._calls.resumed and self.decision is not None:
+            return self._decided_answer(asked, self.decision)
+        if self.denial is not None and call is not self._calls.resumed:
+            return _answer("deny", permissionDecisionReason=self.denial)
+        if "key" in fields and "answer" in fields and not call.is_for_caller:
+            return dict(fields["answer"])
+        if self._policy is None or (tool == _OUTPUT_TOOL and (callable(self._policy) or tool not in self._policy)):
+            return {}
+        commands = [one.arguments["command"] for one in self.unasked() if one.tool == tool == "Bash" and not call.file]
+        match rule_for(self._policy, tool, asked["tool_input"]):
+            case Allow() if any(map(_CHANGES_DIRECTORY.search, commands)):
+                reason = "An earlier command waits for approval. This call did not run. Make it again after that one."
+                return _answer("deny", permissionDecisionReason=reason)
+            case Allow():
+                return _answer("allow") if names(self._policy, tool, asked["tool_input"]) else {}
+            case Deny(reason):
+                return _answer("deny", permissionDecisionReason=reason)
+            case Ask() if call.file:
+                reason = (
+                    "This tool needs an approval, for which a subagent cannot ask. Leave the call to the main agent."
+                )
+                return _answer("deny", permissionDecisionReason=reason)
+            case Ask():
+                self.deferred.append(call)
+                return _answer("defer")
+
+    def unasked(self) -> list[Call]:
+        """The deferred calls about which Claude has told its model nothing."""
+        return [one for one in self.deferred if one.is_open and "result" not in one.record.fields]
+
+    def _decided_answer(self, asked: Any, decision: Outcome) -> dict[str, Any]:
+        if not decision.allowed:
+            return _answer("deny", permissionDecisionReason=decision.notice)
+        changed: dict[str, Any] = {}
+        if decision.arguments != asked["tool_input"]:
+            notice = edit_notice(decision.by, decision.arguments)
+            changed = {"updatedInput": decision.arguments, "additionalContext": notice}
+        # The approval stands in for Claude's question to a person, but not for a mode or a function that decides.
+        has_judge = self._given.can_use_tool is not None or self._given.permission_prompt_tool_name is not None
+        would_prompt = not has_judge and asked.get("permission_mode") in _MODES_THAT_PROMPT
+        if would_prompt or names(self._policy or {}, asked["tool_name"], asked["tool_input"]):
+            return _answer("allow", **changed)
+        return {"hookSpecificOutput": {"hookEventName": "PreToolUse", **changed}}
+
+
+def _answer(decision: str, **more: Any) -> dict[str, Any]:
+    return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision, **more}}

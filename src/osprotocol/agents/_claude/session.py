@@ -1,0 +1,333 @@
+"""A session of Claude between two decisions of people: one process, and one step."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import asdict, dataclass, field, fields, replace
+from pathlib import Path
+from typing import Any
+
+from claude_agent_sdk import ClaudeAgentOptions, Message, ResultError, ResultMessage, StreamEvent, SystemMessage, query
+from claude_agent_sdk.types import DeferredToolUse
+
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
+from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol.agents._calls import CallRecord
+from osprotocol.agents._claude.calls import Calls, with_call_ids
+from osprotocol.agents._claude.hooks import Hooks
+from osprotocol.agents._claude.sending import Sender
+from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
+from osprotocol.agents._claude.transcript import FOR_CALLER, Call, Entries, Transcript, is_prompt
+from osprotocol.agents._decisions import Outcome
+from osprotocol.agents._hosted import warn
+from osprotocol.agents._streaming import Stream
+from osprotocol.agents.policy import Policy
+from osprotocol.codec import StepCodec
+from osprotocol.context import current_step
+from osprotocol.errors import InvalidOptionError
+
+_RESULT = frozenset(one.name for one in fields(ResultMessage))
+CONTINUE = "Continue from where you left off."
+
+
+@dataclass
+class Part:
+    """What a step gives.
+
+    Attributes:
+        result: the last message.
+        entries: what the files of the session have more since the step before.
+        turns: the answers of the model that count for `max_turns`; None if nobody counted them.
+        usd: what it cost; None in the records of releases.
+        hook_answers: what the user's hooks said about the deferred call, by their place in the options.
+        is_for_people: whether it was the policy that deferred the call.
+        has_failed: the session failed after a call. The next step raises the error, so that a retry
+            continues from here and keeps what the call has changed.
+        call: the response and the place of the deferred call.
+        directory: of Claude's shell, relative to `cwd`; None in the records of releases.
+        owes_prompt: Claude has not come to the prompt, because it first finishes a turn that the user had deferred.
+    """
+
+    result: ResultMessage
+    entries: Entries = field(default_factory=dict)
+    turns: int | None = None
+    usd: float | None = None
+    hook_answers: dict[str, Any] = field(default_factory=dict)
+    is_for_people: bool = True
+    has_failed: bool = False
+    call: list[Any] | None = None
+    directory: str | None = None
+    owes_prompt: bool = False
+
+
+class Parts(StepCodec[Part]):
+    """Stores a `Part`."""
+
+    def dump(self, value: Part) -> Any:
+        return asdict(value)
+
+    def load(self, data: Any) -> Part:
+        if not isinstance(data, dict):  # somebody answered what the interrupted session should have given
+            return Part(ResultMessage("success", 0, 0, False, 0, "", result=str(data)))
+        result = {name: one for name, one in data["result"].items() if name in _RESULT}
+        if result["deferred_tool_use"] is not None:
+            result["deferred_tool_use"] = DeferredToolUse(**result["deferred_tool_use"])
+        return Part(**data | {"result": ResultMessage(**result)})
+
+
+@dataclass
+class Turn:
+    """One call of `run_claude`.
+
+    Attributes:
+        has_variables: whether its callbacks can change variables of the workflow.
+        earlier: the parts of the run's turns before it.
+        decision: about the call at which the last part has stopped.
+        failure: what the last part has left for the next step to raise.
+    """
+
+    prompt: str
+    options: ClaudeAgentOptions
+    policy: Policy | None
+    on_message: Callable[[Message], Awaitable[None] | None] | None
+    stream: Stream
+    has_variables: bool
+    earlier: list[Part]
+    past: list[Part] = field(default_factory=list)
+    decision: Outcome | None = None
+    failure: Exception | None = None
+
+    async def next_part(self) -> Part:
+        """The body of a step."""
+        step = current_step()
+        assert isinstance(step, RunningStep)
+        name = [step.idempotency_key.removeprefix(step.run.state.root_of_steps), self.prompt]
+        record = CallRecord.in_step(name, None, "session", None)
+        is_repeated = bool(record.fields)
+        if not is_repeated:
+            record.update(shares_key=_is_from_release(step) and not (self.past and self.past[-1].has_failed))
+        if self.failure is not None:
+            raise self.failure
+        if record.fields["shares_key"]:
+            warn("An earlier release began this step of Claude, so its calls share one idempotency key", in_steps=True)
+        return await _Session(self, step, name, record.fields["shares_key"]).run(is_repeated)
+
+
+def _is_from_release(step: RunningStep) -> bool:
+    """Whether a release up to 0.3.0 has begun a step. It gave the step's key to all calls, and recorded none."""
+    replay, root = step.journal.replay, step.run.state.root_of_steps
+    known = (replay.recorded.get(step.position), *replay.interrupted.values(), *replay.displaced.values())
+    old = (one for one in known if one is not None and one.format < SAFE_RECOVERY)
+    return any((one.key or f"{root}:{one.position}") == step.idempotency_key for one in old)
+
+
+class _Session:
+    def __init__(self, turn: Turn, step: RunningStep, name: object, shares_key: bool) -> None:
+        self._turn, self._given, self._past = turn, turn.options, turn.past
+        self._transcript = Transcript(turn.options, name)
+        self._calls = Calls(turn.options, self._transcript, step.idempotency_key, shares_key=shares_key)
+        self._hooks, self._sender = Hooks(turn.options, turn.policy, self._calls), Sender(step, turn.stream)
+        self._results: list[ResultMessage] = []
+        self._turns, self._recovered_turns, self._usd = Turns(), 0, 0.0
+        self._is_new = turn.options.resume is None and not turn.options.continue_conversation
+        self._continues = bool(turn.past or self._transcript.added)
+        self._has_prompt = turn.past[-1].owes_prompt if turn.past else not self._continues
+        self._is_last_turn = self._is_before_request = False
+        step.use_keys(self._calls.current_key)
+
+    async def run(self, is_repeated: bool) -> Part:
+        transcript, part = self._transcript, None
+        await self._open(is_repeated)
+        try:
+            part = await self._run()
+        except Exception as error:
+            if not any(one.record.key for one in self._calls.checked):
+                raise
+            self._turn.failure = error
+            none = ResultMessage("error_during_execution", 0, 0, True, 0, transcript.session)
+            part = replace(self._part([none, *self._results][-1]), has_failed=True)
+        finally:
+            if transcript.added and (transcript.is_copy or (part and part.result.deferred_tool_use)):
+                self._calls.write_results()
+                await transcript.save(may_replace=part is not None)  # else, another worker may have the session
+        return part
+
+    async def _open(self, is_repeated: bool) -> None:
+        transcript, calls, given = self._transcript, self._calls, self._given
+        session = transcript.session or (self._past[-1].result.session_id if self._past else given.resume or "")
+        if not session and given.continue_conversation:
+            session = await transcript.newest_session()
+        turns = [one.entries for one in self._turn.earlier if one.result.session_id == session]
+        await transcript.open(session, turns, [one.entries for one in self._past])
+        if self._continues:
+            self._recover()
+            transcript.is_copy |= is_repeated or bool(transcript.added)  # the last try's process may still be writing
+            transcript.is_copy &= not given.enable_file_checkpointing
+        else:
+            calls.close_earlier_turn()
+        if session and not (transcript.is_copy and given.session_store is None):
+            await transcript.save(may_replace=self._continues)
+        kept = transcript.added.get("", [])
+        if given.fork_session and not self._past:  # its file begins with the earlier turns
+            prompts = [at for at, one in enumerate(kept) if is_prompt(one) and one["message"]["content"] != CONTINUE]
+            kept = kept[max(prompts, default=0) :]
+        self._sender.repeat(kept, transcript.calls)
+        answers = [one["message"] for one in kept if one["type"] == "assistant"]
+        self._recovered_turns = len({one.get("id") for one in answers if one.get("stop_reason") != "stop_sequence"})
+        if kept and is_repeated and self._turn.has_variables:
+            warn("The workflow's variables lack what Claude's tools changed in the interrupted step", in_steps=True)
+
+    def _recover(self) -> None:
+        calls, hooks, last = self._calls, self._hooks, self._past[-1] if self._past else None
+        if last is not None:
+            places = [one["cwd"] for one in last.entries.get("", self._transcript.files[""]) if "cwd" in one] or ["."]
+            calls.directory = last.directory or os.path.relpath(places[-1], places[0])
+        calls.recover()
+        said = [one["type"] for one in self._transcript.files[""] if one["type"] in ("user", "assistant")]
+        self._is_before_request = hooks.is_prompted = calls.resumed is None and said[-1:] == ["user"]
+        if (call := calls.resumed) is not None:
+            is_new = any(one.get("uuid") == call.response for one in self._transcript.added.get("", ()))
+            if last and (held := last.result.deferred_tool_use) and held.id == call.id and not is_new:
+                hooks.decision, hooks.earlier_answers = self._turn.decision, last.hook_answers
+            hooks.earlier_answers = hooks.earlier_answers | call.record.fields.get("hooks", {})
+
+    def _options(self) -> ClaudeAgentOptions:
+        given = self._given
+        changes: dict[str, Any] = {"session_store": self._transcript, "session_store_flush": "eager"}
+        if self._turn.stream or (self._turn.policy is not None and given.max_turns):
+            changes["include_partial_messages"] = True
+        if isinstance(given.mcp_servers, dict):
+            changes["mcp_servers"] = {name: with_call_ids(one) for name, one in given.mcp_servers.items()}
+        if given.enable_file_checkpointing and given.session_store is None:  # our store then leaves the files in place
+            env = given.env | {"CLAUDE_CODE_ENABLE_SDK_FILE_CHECKPOINTING": "true"}
+            changes |= {"enable_file_checkpointing": False, "env": env}
+        changes |= {"resume": self._transcript.session or None, "continue_conversation": False}
+        if self._is_before_request:
+            changes["env"] = changes.get("env", given.env) | {"CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1"}
+        if self._continues:
+            changes |= dict.fromkeys(("session_id", "resume_session_at", "resume_drops_turn"))
+            changes |= {"fork_session": False} | self._limits_left() | self._directory()
+        return replace(given, hooks=self._hooks.matchers(), **changes)
+
+    def _directory(self) -> dict[str, Any]:
+        """The options that start Claude where its shell was, in the same project."""
+        given, root, call, decision = self._given, Path(self._calls.root), self._calls.resumed, self._hooks.decision
+        if (cwd := (root / self._calls.directory).resolve()) == root:
+            return {}
+        if not cwd.is_dir():
+            if call is None or call.tool.startswith("mcp__") or (decision and not decision.allowed):
+                return {}  # Claude tells its model of the change
+            raise FileNotFoundError(f"Claude called {call.tool} in {cwd}, which is gone. Restore it, and retry the run")
+        is_file = given.settings and not given.settings.lstrip().startswith("{")
+        return {
+            "cwd": cwd,
+            "add_dirs": [root, *(root / one for one in given.add_dirs)],
+            "settings": str(root / str(given.settings)) if is_file else given.settings,
+            "plugins": [{**one, "path": str(root / one["path"])} for one in given.plugins],
+            "extra_args": {"project-config-root": str(root)} | given.extra_args,
+        }
+
+    def _limits_left(self) -> dict[str, Any]:
+        """Claude counts turns and dollars from the start of its process."""
+        left: dict[str, Any] = {}
+        if self._given.max_turns:
+            turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past)
+            turns += self._recovered_turns
+            if turns >= self._given.max_turns:  # Claude asks its model once more, whatever its limit is
+                self._is_last_turn, self._hooks.denial = True, "No turns are left."
+            left["max_turns"] = max(self._given.max_turns - turns, 1)
+        if self._given.max_budget_usd is not None:
+            known = [part.usd for part in self._past if part.usd is not None]
+            spent = sum(known) if len(known) == len(self._past) else self._past[-1].result.total_cost_usd or 0
+            left["max_budget_usd"] = max(self._given.max_budget_usd - spent, 1e-9)  # it must be positive
+        return left
+
+    async def _run(self) -> Part:
+        earlier, results, hooks = [part.result for part in self._past], self._results, self._hooks
+        try:
+            await self._follow()
+        except ResultError as error:
+            if not (self._continues and results):
+                raise
+            if not self._is_last_turn:
+                raise session_error(added_up([*earlier, results[-1]]), self._given, error) from None
+        finally:
+            self._sender.settle()
+            self._usd, tokens = spent_in(results[-1], earlier, is_new=self._is_new) if results else (0, 0)
+            current_step().spend(usd=self._usd, tokens=tokens)
+        if hooks.failure is not None:
+            raise hooks.failure
+        if not results:
+            raise RuntimeError("the session ended without a result")
+        if self._is_last_turn:
+            raise session_error(added_up([*earlier, out_of_turns(results[-1])]), self._given)
+        part, call = self._part(results[-1]), self._held()
+        if call is None and (lost := hooks.unasked()):
+            raise RuntimeError(f"Claude did not stop for the approval of {lost[0].tool}, so the call has not run")
+        if hooks.decision is not None and self._calls.resumed not in self._calls.checked:
+            raise RuntimeError("Claude did not resume the call that people have decided, so it has not run")
+        if (held := part.result.deferred_tool_use) is None:
+            return part
+        if self._is_new and not (self._transcript.added or self._given.enable_file_checkpointing):
+            advice = "its files are not in the folder of this process; set CLAUDE_CONFIG_DIR instead of HOME"
+            raise InvalidOptionError("ClaudeAgentOptions.env", f"the session cannot be continued, because {advice}")
+        if call is None:
+            self._transcript.write(type=FOR_CALLER, id=held.id)
+            return replace(part, is_for_people=False)
+        part.call, part.owes_prompt = [call.response, call.place], self._owes_prompt()
+        return replace(part, hook_answers=call.record.fields["hooks"], directory=call.record.fields["directory"])
+
+    def _part(self, result: ResultMessage) -> Part:
+        turns = self._turns.count + self._recovered_turns
+        return Part(result, self._transcript.added, turns, self._usd, directory=self._calls.directory)
+
+    def _held(self) -> Call | None:
+        """The call for which Claude has stopped, if people must decide about it."""
+        held = self._results[-1].deferred_tool_use
+        return next((one for one in self._hooks.unasked() if held and one.id == held.id), None)
+
+    def _owes_prompt(self) -> bool:
+        return self._has_prompt and self._calls.resumed is not None and len(self._results) == 1
+
+    async def _follow(self) -> None:
+        """Read the messages. Only a cancel makes `query` stop its process before it returns."""
+        hooks, transcript, tasks = self._hooks, self._transcript, set[str]()
+        is_in_turn = self._calls.resumed or self._is_before_request
+        prompt = self._turn.prompt if self._has_prompt else _nothing() if is_in_turn else CONTINUE
+        try:
+            async with asyncio.timeout(None) as stop:
+                async for message in query(prompt=prompt, options=self._options()):
+                    kind, data = (message.subtype, message.data) if isinstance(message, SystemMessage) else ("", {})
+                    if kind in ("task_started", "task_notification"):
+                        (tasks.add if kind == "task_started" else tasks.discard)(data["task_id"])
+                    hooks.is_prompted |= kind == "init"
+                    try:
+                        if not transcript.is_closed:
+                            await self._note(message)
+                    except Exception as error:  # noqa: BLE001 - raised when the process has ended
+                        hooks.failure, transcript.is_closed = error, True
+                    if transcript.is_closed and (tasks or kind == "init" or hooks.failure) and stop.when() is None:
+                        stop.reschedule(0)
+        except TimeoutError:
+            if not stop.expired():
+                raise
+
+    async def _note(self, message: Message) -> None:
+        for reader in (self._calls, self._turns, self._sender):
+            reader.note(message)
+        if isinstance(message, ResultMessage):
+            self._results.append(message)
+            self._transcript.is_closed = self._held() is not None  # the end of a background task would begin a turn
+        is_wanted = self._given.include_partial_messages or not isinstance(message, StreamEvent)
+        if is_wanted and self._turn.on_message and inspect.isawaitable(waiting := self._turn.on_message(message)):
+            await waiting
+
+
+async def _nothing() -> AsyncIterator[Any]:
+    """No new prompt: Claude continues with the tool that was held."""
+    no_prompts: tuple[Any, ...] = ()
+    for one in no_prompts:
+        yield one

@@ -1,0 +1,394 @@
+"""Each call of Claude has one key, one verdict and one result: with the real SDK, and a scripted model on loopback."""
+
+import asyncio
+import gc
+import json
+import os
+import shutil
+from collections import Counter
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import claude_agent_sdk as sdk
+import pytest
+
+from osprotocol import Context, current_step, testing, workflow
+from osprotocol.agents import Allow, Ask, Deny
+from osprotocol.agents.claude import run_claude
+from tests.agents import claude_program
+from tests.agents.suite import call, in_turn
+from tests.agents.suite.apis import API_BY_PATH, Messages
+from tests.agents.suite.provider import Provider
+from tests.agents.suite.scripts import Failure, rejection
+from tests.conformance.scenarios.stream import read
+from tests.patience import PATIENCE_S
+
+pytestmark = pytest.mark.agents
+
+PAY, LARGE = "mcp__shop__pay", 100
+SUBAGENT = call("Agent", description="Pay", prompt="Help.", subagent_type="general-purpose", run_in_background=False)
+
+
+def pay(amount):
+    return call(PAY, amount=amount)
+
+
+def bash(command, **more):
+    return call("Bash", command=command, **more)
+
+
+def ask_if_risky(tool, arguments):
+    return Ask() if arguments.get("amount", 0) >= LARGE or "rm " in arguments.get("command", "") else Allow()
+
+
+def hooks(event, function):
+    async def hook(asked, id, context):
+        return {"hookSpecificOutput": {"hookEventName": event, **function(asked)}}
+
+    return {"hooks": {event: [sdk.HookMatcher(hooks=[hook])]}}
+
+
+def guard(asked):
+    """It blocks the payment of 1 only when it is first asked."""
+    amount = asked["tool_input"]["amount"]
+    shop.guarded[amount] += 1
+    is_frozen = amount == shop.guarded[amount] == 1
+    return {"permissionDecision": "deny", "permissionDecisionReason": "Frozen."} if is_frozen else {}
+
+
+GUARD = hooks("PreToolUse", guard)
+REDACT = hooks("PostToolUse", lambda _: {"updatedMCPToolOutput": [{"type": "text", "text": "[redacted]"}]})
+
+
+class Shop(Messages):
+    """The tools and the model. `trouble` names what goes wrong once: ``model N`` has N results, ``pay N`` has paid."""
+
+    def begin(self, api):
+        self.api, self.policy, self.options, self.trouble, self.cuts = api, ask_if_risky, {}, None, []
+        self.payments, self.guarded, self.are_parallel = [], Counter(), False
+
+    def say(self, *answers, script=None):
+        loop, self.is_troubled = asyncio.get_running_loop(), asyncio.Event()
+        self.release = asyncio.Event()
+
+        def answer(prompt):
+            if self.trouble == f"model {len(prompt.results)}":
+                self.trouble = None
+                loop.call_soon_threadsafe(self.is_troubled.set)
+                asyncio.run_coroutine_threadsafe(self.release.wait(), loop).result(PATIENCE_S)
+                return "Nobody hears this."
+            if self.trouble == "overload" and "sonnet" in prompt.model and not self.cuts:
+                return Failure(529, {"retry-after-ms": "1"}, "Overloaded")
+            return (script or in_turn(*answers, *["Bye now."] * 5))(prompt)
+
+        self.api.script = answer
+
+    def events(self, response):
+        events, error = list(super().events(response)), {"type": "overloaded_error", "message": "Overloaded"}
+        return [*events[: self.cuts.pop()], {"type": "error", "error": error}] if self.cuts else events
+
+    def configured(self, key, **more):
+        @sdk.tool("pay", "Pay.", {"amount": int}, sdk.ToolAnnotations(readOnlyHint=self.are_parallel))
+        async def tool(given):
+            if shop.are_parallel:
+                await shop.barrier.wait()
+            shop.payments.append((given["amount"], key()))
+            if shop.trouble == f"pay {given['amount']}":
+                shop.trouble = None
+                shop.is_troubled.set()
+                await asyncio.Event().wait()
+            return {"content": [{"type": "text", "text": f"paid {given['amount']}"}]}
+
+        own = {"model": "claude-sonnet-4-5", "tools": ["Bash", "Agent"], "allowed_tools": [PAY, "Bash"]}
+        own["mcp_servers"] = {"shop": sdk.create_sdk_mcp_server("shop", tools=[tool])}
+        return replace(claude_program.options(self.api.url), **own | self.options | more)
+
+    @property
+    def paid(self):
+        return [amount for amount, _ in self.payments]
+
+    @property
+    def told(self):
+        """The results in the last request, without Claude's reminders."""
+        return [one.partition("\n")[0] for one in self.api.prompts[-1].results]
+
+
+shop = Shop()
+
+
+@pytest.fixture(autouse=True)
+def _clean(tmp_path, monkeypatch, request):
+    monkeypatch.chdir(tmp_path)
+    for name in [one for one in os.environ if not one.startswith(("PYTEST", "OSP_"))]:
+        monkeypatch.delenv(name)
+    for name, value in {"PATH": os.defpath, "HOME": tmp_path, "TMPDIR": tmp_path}.items():
+        monkeypatch.setenv(name, str(value))
+    monkeypatch.setitem(API_BY_PATH, "/v1/messages", shop)
+    with Provider() as api:
+        shop.begin(api)
+        yield
+    if request.node.get_closest_marker("filterwarnings"):
+        gc.collect()
+
+
+@workflow(name="claude-turns", keep_stream=True)
+async def chat(ctx: Context, prompts: list[str], more: dict) -> str:
+    for prompt in prompts:
+        options = shop.configured(lambda: current_step().idempotency_key, **more)
+        result = await run_claude(ctx, prompt, options, policy=shop.policy, stream="events")
+        more = {"resume": result.session_id}
+    return result.session_id
+
+
+async def agree(request):
+    await (request.approve(by="ann") if request.kind == "approval" else request.respond("retry"))
+
+
+async def reject(request):
+    await request.reject("No.", by="ann")
+
+
+async def turn(*prompts, decide=agree, **more):
+    execution = await chat.start(list(prompts), more)
+    await execution.attend(decide)
+    return execution
+
+
+async def until_trouble(execution):
+    attending = asyncio.create_task(execution.attend(agree))
+    await asyncio.wait_for(shop.is_troubled.wait(), PATIENCE_S)
+    attending.cancel()
+    await asyncio.wait([attending])
+
+
+async def finish(*prompts, after_kill=lambda: shutil.rmtree("config", ignore_errors=True)):
+    """The stream of a run that is killed at the trouble, and continues on a machine without its files."""
+    async with AsyncExitStack() as clients:
+        client = await clients.enter_async_context(testing.connect(always_park=True))
+        execution = await chat.start(list(prompts), {})
+        if shop.trouble not in (None, "overload"):
+            await until_trouble(execution)
+            asyncio.get_running_loop().call_soon(shop.release.set)  # Claude outlives the crash until it has an answer
+            await client.crash()
+            after_kill()
+            client = await clients.enter_async_context(testing.connect(beside=client, always_park=True))
+            execution = await client.get(execution.id)
+        await execution.attend(agree)
+        await execution.result
+        return await read(execution)
+
+
+def shown(items):
+    """The text, the calls and the results that a reader has in the end."""
+    parts = []
+    for item in items:
+        parts = [one for one in parts if item.kind != "discard" or one.key != item.data["key"]]
+        parts += [item] * (item.kind == "part")
+    tools = [one.data for one in parts if isinstance(one.data, dict)]
+    text = "".join(one.data for one in parts if isinstance(one.data, str))
+    return text, *([one[name] for one in tools if name in one] for name in ("arguments", "result"))
+
+
+async def alone(prompts):
+    """The same of the SDK's own messages."""
+    text, calls, results, session = "", [], [], None
+    for prompt in prompts:
+        async for message in sdk.query(prompt=prompt, options=shop.configured(lambda: None, resume=session)):
+            session = getattr(message, "session_id", session)
+            for block in getattr(message, "content", ()):
+                if isinstance(block, sdk.ToolUseBlock):
+                    calls.append(block.input)
+                elif isinstance(block, sdk.ToolResultBlock):
+                    results.append(block.content if isinstance(block.content, str) else block.content[0]["text"])
+                elif isinstance(message, sdk.AssistantMessage):
+                    text += block.text
+    return text, calls, results
+
+
+@dataclass
+class Cell:
+    answers: list
+    prompts: tuple = ("Go.",)
+    options: dict = field(default_factory=dict)
+    cuts: tuple = ()
+    trouble: str | None = None
+
+
+TALK = ["The total is 40 EUR.", pay(1)]
+CELLS = {
+    "next turn": Cell([pay(100), "Paid.", pay(200)], ("Go.", "Again.")),
+    "several calls": Cell([[pay(1), pay(1), pay(100)]]),
+    "retry in a block": Cell([TALK], cuts=(4,)),
+    "retry after a block": Cell([TALK, pay(2)], cuts=(9,)),
+    "fallback": Cell([TALK], options={"fallback_model": "claude-haiku-4-5"}, cuts=(4,), trouble="overload"),
+    "changing guard": Cell([[pay(1), pay(2)], pay(100)], options=GUARD, trouble="pay 2"),
+    "redacting hook": Cell([pay(100), pay(1)], options=REDACT, trouble="model 2"),
+    "kill after an allowed call": Cell([TALK, pay(2)], ("Go.", "Again."), trouble="model 1"),
+    "kill after an approved call": Cell([TALK, pay(100)], trouble="model 2"),
+    "kill in an approved call": Cell([pay(100)], trouble="pay 100"),
+}
+
+
+@pytest.mark.parametrize("cell", CELLS.values(), ids=CELLS)
+async def test_a_session_is_as_with_the_sdk_alone(cell):
+    def begin(trouble):
+        shop.begin(shop.api)
+        shop.options, shop.cuts, shop.trouble = cell.options, list(cell.cuts), trouble
+        shop.say(*cell.answers)
+
+    def seen():
+        messages = shop.api.prompts[-1].body["messages"]
+        said = [block for one in messages if one["role"] == "assistant" for block in one["content"]]
+        return [one.get("text") or one["input"] for one in said], shop.told, shop.guarded
+
+    begin(cell.trouble if cell.trouble == "overload" else None)
+    expected = await alone(cell.prompts), shop.paid, seen()
+    begin(cell.trouble)
+    items = await finish(*cell.prompts)
+    amount_by_key = {key: amount for amount, key in shop.payments}
+    assert (shown(items), list(amount_by_key.values()), seen()) == expected
+    assert len(shop.payments) == len(amount_by_key) + str(cell.trouble).startswith("pay")
+    assert cell.trouble or cell.cuts or "discard" not in {one.kind for one in items}
+
+
+@pytest.mark.parametrize("way", ["resume", "continue_conversation", "fork_session", "session_store"])
+async def test_the_next_turn_knows_of_a_rejection(way):
+    shop.say(pay(100), "Sorry.", pay(200))
+    shop.options = {way: sdk.InMemorySessionStore()} if way == "session_store" else {}
+
+    async def elsewhere(request):
+        shutil.rmtree("config")
+        await reject(request)
+
+    async with testing.connect(always_park=True):
+        more = {"resume": await (await turn("Go.", decide=elsewhere)).result, "fork_session": way == "fork_session"}
+        await turn("Again.", **({way: True} if way == "continue_conversation" else more))
+    assert shop.paid == [200]
+    assert shop.told[0].endswith(rejection("No."))
+
+
+async def test_a_machine_with_stale_files_does_not_repeat_a_call():
+    shop.say(pay(100))
+
+    async def copy_files(request):
+        shutil.copytree("config", "stale")
+        await agree(request)
+
+    async with testing.connect(always_park=True):
+        session = await (await turn("Go.", decide=copy_files)).result
+        shutil.rmtree("config")
+        Path("stale").rename("config")
+        shop.policy = None
+        await turn("Thanks.", resume=session)
+    assert (shop.paid, len(shop.api.prompts)) == ([100], 3)
+    assert "may have run" in shop.told[0]
+
+
+@pytest.mark.parametrize("by_path", [False, True])
+async def test_the_turn_after_a_stop_does_not_make_the_waiting_call(by_path):
+    shop.say(pay(100))
+    async with testing.connect(always_park=True):
+        first = await chat.start(["Go."], {})
+        await first.attend(lambda _: first.cancel())
+        shop.policy, path = None, next(Path.cwd().glob("config/projects/*/*.jsonl"))
+        await (await turn("Thanks.", resume=str(path) if by_path else path.stem)).result
+    assert shop.paid == []
+
+
+async def test_the_turn_after_a_stop_knows_of_the_approved_call():
+    shop.say(pay(100))
+    shop.trouble = "model 1"
+    async with testing.connect(always_park=True):
+        first = await chat.start(["Go."], {})
+        await until_trouble(first)
+        await first.cancel()
+        shop.release.set()
+        await first.wait()
+        await turn("Thanks.", continue_conversation=True)
+    assert (shop.paid, shop.told) == ([100], ["paid 100"])
+
+
+async def test_a_call_that_a_hook_has_deferred_is_for_the_next_turn():
+    shop.say(pay(1))
+    answers = iter(["defer", "allow"])
+    shop.options = hooks("PreToolUse", lambda _: {"permissionDecision": next(answers)})
+    await finish("Go.", "Continue.")
+    assert shop.paid == [1]
+
+
+async def test_a_retry_does_not_repeat_an_allowed_call():
+    shop.say(pay(1), Failure(400))
+    async with testing.connect(always_park=True):
+        failed = await turn("Go.")
+        assert shown(await read(failed)) == ("", [{"amount": 1}], ["paid 1"])
+        shop.say(pay(1))
+        await (await failed.retry()).result
+    assert (shop.paid, shop.told) == ([1], ["paid 1"])
+
+
+async def test_a_new_deny_stops_only_the_calls_that_have_not_begun():
+    shop.say([pay(1), pay(2)], pay(2))
+    shop.trouble = "pay 1"
+    await finish("Go.", after_kill=lambda: setattr(shop, "policy", {"*": Deny("Closed.")}))
+    assert shop.payments == shop.payments[:1] * 2
+    assert "paid 1" in shop.told
+
+
+async def test_equal_calls_side_by_side_have_their_own_keys():
+    shop.say([pay(1), pay(1)])
+    shop.are_parallel, shop.barrier = True, asyncio.Barrier(2)
+    await finish("Go.")
+    assert len(set(shop.payments)) == 2
+
+
+async def test_calls_with_one_id_have_their_own_keys():
+    answers = iter([replace(pay(1), id="same")] * 2)
+    shop.say(script=lambda _: next(answers, "Bye."))
+    await finish("Go.")
+    assert len(set(shop.payments)) == 2
+
+
+@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")  # the SDK leaves the pipe that a cancelled Claude fills
+async def test_a_killed_subagent_repeats_only_its_interrupted_call():
+    shop.say(script=lambda prompt: (in_turn(pay(1), pay(2)) if "Help." in prompt.users else in_turn(SUBAGENT))(prompt))
+    shop.trouble = "pay 2"
+    await finish("Go.")
+    assert (shop.paid, len({key for _, key in shop.payments})) == ([1, 2, 2], 2)
+
+
+def make_project():
+    for name in ("notes", "build/notes", ".claude/settings.json"):
+        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).write_text(json.dumps({"env": {"FILE": "notes"}}))
+
+
+async def test_an_approved_command_runs_in_its_directory_with_the_settings_of_the_project():
+    make_project()
+    shop.say(bash("cd build"), pay(100), bash("rm $FILE"))
+    shop.options = {"setting_sources": ["project"]}
+    await finish("Go.", "Thanks.")
+    assert (Path("notes").exists(), Path("build/notes").exists(), len(shop.told)) == (True, False, 3)
+
+
+async def test_a_command_whose_directory_is_gone_does_not_run():
+    make_project()
+    shop.say(bash("cd build"), bash("rm notes"))
+    async with testing.connect(always_park=True):
+        execution = await turn("Go.", decide=lambda request: shutil.rmtree("build") or agree(request))
+        with pytest.raises(Exception, match="build, which is gone"):
+            await execution.result
+    assert Path("notes").exists()
+
+
+async def test_a_command_does_not_overtake_a_cd_that_waits():
+    make_project()
+    shop.say([bash("cd build && rm notes"), bash("touch new")])
+    await finish("Go.")
+    assert not Path("new").exists()
+
+
+async def test_people_are_asked_beside_a_background_command():
+    shop.say(bash("tail -f /dev/null", run_in_background=True), pay(100))
+    await finish("Go.")
+    assert shop.paid == [100]
