@@ -1,7 +1,6 @@
 """Each call of Claude has one key, one verdict and one result: with the real SDK, and a scripted model on loopback."""
 
 import asyncio
-import gc
 import json
 import os
 import shutil
@@ -27,7 +26,7 @@ from tests.patience import PATIENCE_S
 pytestmark = pytest.mark.agents
 
 PAY, LARGE = "mcp__shop__pay", 100
-SUBAGENT = call("Agent", description="Pay", prompt="Help.", subagent_type="general-purpose", run_in_background=False)
+SUBAGENT = call("Agent", description="Pay", prompt="Help.", subagent_type="clerk", run_in_background=False)
 
 
 def pay(amount):
@@ -100,7 +99,7 @@ class Shop(Messages):
                 await asyncio.Event().wait()
             return {"content": [{"type": "text", "text": f"paid {given['amount']}"}]}
 
-        own = {"model": "claude-sonnet-4-5", "tools": ["Bash", "Agent"], "allowed_tools": [PAY, "Bash"]}
+        own = {"model": "claude-sonnet-4-5", "tools": [], "allowed_tools": [PAY, "Bash"]}
         own["mcp_servers"] = {"shop": sdk.create_sdk_mcp_server("shop", tools=[tool])}
         return replace(claude_program.options(self.api.url), **own | self.options | more)
 
@@ -118,7 +117,7 @@ shop = Shop()
 
 
 @pytest.fixture(autouse=True)
-def _clean(tmp_path, monkeypatch, request):
+def _clean(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for name in [one for one in os.environ if not one.startswith(("PYTEST", "OSP_"))]:
         monkeypatch.delenv(name)
@@ -128,8 +127,6 @@ def _clean(tmp_path, monkeypatch, request):
     with Provider() as api:
         shop.begin(api)
         yield
-    if request.node.get_closest_marker("filterwarnings"):
-        gc.collect()
 
 
 @workflow(name="claude-turns", keep_stream=True)
@@ -349,15 +346,22 @@ async def test_calls_with_one_id_have_their_own_keys():
     assert len(set(shop.payments)) == 2
 
 
-@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")  # the SDK leaves the pipe that a cancelled Claude fills
+async def test_a_run_fails_if_claude_cannot_tell_the_waiting_call_from_another():
+    shop.say([replace(pay(amount), id="same") for amount in (100, 1)])
+    with pytest.raises(Exception, match="cannot wait for the approval"):
+        await finish("Go.")
+
+
 async def test_a_killed_subagent_repeats_only_its_interrupted_call():
     shop.say(script=lambda prompt: (in_turn(pay(1), pay(2)) if "Help." in prompt.users else in_turn(SUBAGENT))(prompt))
     shop.trouble = "pay 2"
+    shop.options = {"tools": ["Agent"], "agents": {"clerk": sdk.AgentDefinition("Pays.", "Pay.", tools=[PAY])}}
     await finish("Go.")
     assert (shop.paid, len({key for _, key in shop.payments})) == ([1, 2, 2], 2)
 
 
 def make_project():
+    shop.options = {"tools": ["Bash"], "setting_sources": ["project"]}
     for name in ("notes", "build/notes", ".claude/settings.json"):
         Path(name).parent.mkdir(exist_ok=True)
         Path(name).write_text(json.dumps({"env": {"FILE": "notes"}}))
@@ -366,7 +370,6 @@ def make_project():
 async def test_an_approved_command_runs_in_its_directory_with_the_settings_of_the_project():
     make_project()
     shop.say(bash("cd build"), pay(100), bash("rm $FILE"))
-    shop.options = {"setting_sources": ["project"]}
     await finish("Go.", "Thanks.")
     assert (Path("notes").exists(), Path("build/notes").exists(), len(shop.told)) == (True, False, 3)
 
@@ -389,6 +392,7 @@ async def test_a_command_does_not_overtake_a_cd_that_waits():
 
 
 async def test_people_are_asked_beside_a_background_command():
+    make_project()
     shop.say(bash("tail -f /dev/null", run_in_background=True), pay(100))
     await finish("Go.")
     assert shop.paid == [100]

@@ -17,6 +17,7 @@ from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._claude.session import CONTINUE, Part, Parts, Turn
 from osprotocol.agents._claude.totals import added_up
+from osprotocol.agents._claude.transcript import Entries as Entries
 from osprotocol.agents._decisions import ALLOW_ALL, outcome_of
 from osprotocol.agents._hosted import about, as_step
 from osprotocol.agents._internals import require_internal

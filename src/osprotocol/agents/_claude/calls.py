@@ -8,11 +8,11 @@ from contextlib import suppress
 from contextvars import ContextVar
 from copy import copy
 from typing import Any
-from uuid import uuid4
 
 from claude_agent_sdk import ClaudeAgentOptions, Message, ToolResultBlock
 from mcp.server.lowlevel import server as mcp_server
 
+from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._claude.transcript import Call, Transcript, blocks_of
 from osprotocol.agents._hosted import setting, warn
 
@@ -20,6 +20,7 @@ STALE = (
     "This call belongs to an earlier turn, and its outcome is unknown here: it may have run, or have been rejected. "
     "Do not make it again unless the user asks for it."
 )
+LEFT_OUT = "Claude left out a call of {} among others, and told its model to make it again"
 _INTERRUPTED = "This call was interrupted, and its outcome is unknown. Make the same call again to finish it."
 _NOT_BEGUN = "The session was interrupted before this call began. Make it again."
 _RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
@@ -70,14 +71,15 @@ class Calls:
         for call in left:
             if call is not resumed:
                 self._answer(call, _INTERRUPTED if call.record.key else _NOT_BEGUN)
+                warn(LEFT_OUT.format(call.tool), in_steps=True)
         if resumed is not None and not resumed.is_deferred:
             note = {"toolUseID": resumed.id, "toolName": resumed.tool, "toolInput": resumed.arguments}
             hook = {"type": "hook_deferred_tool", "hookName": "settings", "hookEvent": "PreToolUse"}
             transcript.write(type="attachment", attachment=hook | note | {"permissionMode": "default"})
-        ended = {name for name, entries in transcript.files.items() if not name or _has_answered(entries)}
+        unended = {name for name, entries in transcript.added.items() if name and not _has_answered(entries)}
         for call in transcript.calls:
             fields = call.record.fields
-            if "key" in fields and call is not resumed and (call.file not in ended or "result" not in fields):
+            if "key" in fields and call is not resumed and (call.file in unended or "result" not in fields):
                 self._cut_off += [] if fields.get("repeated") else [call]
         for call in (*transcript.calls, *filter(None, [resumed])) if transcript.added else ():
             self.directory = call.record.fields.get("directory", self.directory)
@@ -113,7 +115,7 @@ class Calls:
             await asyncio.Event().wait()  # until the process is stopped
         if call is None:
             warn("Claude reports no transcript for a call, so a retry may repeat it with another key", in_steps=True)
-            call, self._first_entry_s = Call(agent, str(uuid4()), 0, id, asked["tool_name"], asked["tool_input"]), 0
+            call, self._first_entry_s = Call(agent, random_uuid(), 0, id, asked["tool_name"], asked["tool_input"]), 0
         self.checked.append(call)
         self._unanswered.append(call)
         transcript.record()
@@ -124,11 +126,11 @@ class Calls:
             earlier.record.update(repeated=True)
         return call
 
-    def give_key(self, call: Call, *, is_approved: bool) -> None:
-        """Give a call its key. An approved one has that of its step, as in the releases up to 0.3.0."""
+    def give_key(self, call: Call) -> None:
+        """Give a call its key. The first has that of its step, as in the releases up to 0.3.0."""
         if call.record.key is None:
-            own = f"{self._key}:{call.response[:8]}{call.place}"
-            call.record.keep_key(self._key if is_approved or self._shares_key else own)
+            is_taken = any(one.record.key == self._key for one in (*self.checked, *self._transcript.calls))
+            call.record.keep_key(self._key + f":{call.response[:8]}{call.place}" * (is_taken and not self._shares_key))
 
     def running(self, id: str | None, agent: str = "") -> Call | None:
         """The newest call with an id."""

@@ -88,7 +88,7 @@ class Hooks:
             answer = self._verdict(call, asked)
             kind = answer.get("hookSpecificOutput", {}).get("permissionDecision")
             if kind not in ("deny", "defer"):
-                self._calls.give_key(call, is_approved=call is self._calls.resumed and self.decision is not None)
+                self._calls.give_key(call)
             hooks = call.record.fields.get("hooks", {}) | self._answers_by_id.pop(id, {})
             await self._calls.commit(call, asked, answer=answer, hooks=hooks)
         except Exception as error:  # noqa: BLE001 - Claude would go on without the policy
@@ -98,6 +98,8 @@ class Hooks:
 
     def _verdict(self, call: Call, asked: Any) -> dict[str, Any]:
         tool, fields = asked["tool_name"], call.record.fields
+        if any(one.id == call.id for one in self.unasked()):
+            raise RuntimeError(f"Claude cannot wait for the approval of call {call.id}, because {tool} has that id too")
         if "result" in fields:  # a subagent has begun again
             return _answer("deny", permissionDecisionReason=f"This call was made before. Result: {fields['result']}")
         if call is self._calls.resumed and self.decision is not None:

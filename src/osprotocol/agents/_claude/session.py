@@ -16,7 +16,7 @@ from claude_agent_sdk.types import DeferredToolUse
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._claude.calls import Calls, with_call_ids
+from osprotocol.agents._claude.calls import LEFT_OUT, Calls, with_call_ids
 from osprotocol.agents._claude.hooks import Hooks
 from osprotocol.agents._claude.sending import Sender
 from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
@@ -221,6 +221,8 @@ class _Session:
             if call is None or call.tool.startswith("mcp__") or (decision and not decision.allowed):
                 return {}  # Claude tells its model of the change
             raise FileNotFoundError(f"Claude called {call.tool} in {cwd}, which is gone. Restore it, and retry the run")
+        if not isinstance(given.mcp_servers, dict) or any("command" in one for one in given.mcp_servers.values()):
+            warn(f"Claude starts its MCP servers again in {cwd}, so their paths must be absolute", in_steps=True)
         is_file = given.settings and not given.settings.lstrip().startswith("{")
         return {
             "cwd": cwd,
@@ -265,11 +267,15 @@ class _Session:
         if self._is_last_turn:
             raise session_error(added_up([*earlier, out_of_turns(results[-1])]), self._given)
         part, call = self._part(results[-1]), self._held()
-        if call is None and (lost := hooks.unasked()):
-            raise RuntimeError(f"Claude did not stop for the approval of {lost[0].tool}, so the call has not run")
+        held = part.result.deferred_tool_use
+        for other in (one for one in hooks.deferred if one is not call):
+            if other in hooks.unasked():
+                raise RuntimeError(f"Claude did not stop for the approval of {other.tool}, so the call has not run")
+            if "deferred" in str(other.record.fields.get("result")):
+                warn(LEFT_OUT.format(other.tool), in_steps=True)
         if hooks.decision is not None and self._calls.resumed not in self._calls.checked:
             raise RuntimeError("Claude did not resume the call that people have decided, so it has not run")
-        if (held := part.result.deferred_tool_use) is None:
+        if held is None:
             return part
         if self._is_new and not (self._transcript.added or self._given.enable_file_checkpointing):
             advice = "its files are not in the folder of this process; set CLAUDE_CONFIG_DIR instead of HOME"

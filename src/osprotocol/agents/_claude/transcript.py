@@ -15,10 +15,10 @@ from functools import cached_property
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
 
 from claude_agent_sdk import ClaudeAgentOptions, SessionStore, project_key_for_directory
 
+from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._calls import CallRecord
 
 Entries = dict[str, list[Any]]
@@ -149,7 +149,7 @@ class Transcript(SessionStore):
         """Add an entry to the main file. One that is not ours completes an earlier turn."""
         last = next((one for one in reversed(self.files[""]) if "uuid" in one), {"uuid": None})
         same = {name: last.get(name) for name in ("sessionId", "timestamp", "cwd", "version", "isSidechain")}
-        chained = same | {"parentUuid": last["uuid"], "uuid": str(uuid4())}
+        chained = same | {"parentUuid": last["uuid"], "uuid": random_uuid()}
         (self._add if is_ours else self._index)("", [fields if fields["type"] == FOR_CALLER else chained | fields])
 
     async def save(self, *, may_replace: bool = True) -> None:
@@ -199,7 +199,7 @@ class Transcript(SessionStore):
     def _replace(self, entries: list[Any], keeps_old: bool) -> None:
         path = self._path()
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new = path.with_suffix(f".{uuid4().hex[:8]}.new")
+        new = path.with_suffix(f".{random_uuid()}.new")
         new.touch(mode=0o600)
         new.write_text("".join(json.dumps(one, separators=(",", ":")) + "\n" for one in entries))
         if keeps_old:
