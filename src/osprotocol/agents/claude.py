@@ -58,8 +58,8 @@ async def run_claude(
         on_message: called with each message of the session, in the step.
         stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
 
-    Survives a crash: the conversation up to the last tool call, each call's result and each approval decision. What
-    the session's tools and hooks changed in the workflow's variables survives once its step has ended.
+    Survives a crash: the conversation up to the last tool call, each call's result, what the session's tools and
+    hooks changed in the workflow's variables, and each approval decision.
 
     Raises:
         ClaudeSDKError: the session failed, as in `query`.
@@ -73,7 +73,7 @@ async def run_claude(
     attempt = executing_attempt.get()
     assert attempt is not None
     earlier = attempt.local(_Earlier)
-    turn = Turn(prompt, options, policy, on_message, stream, bool(variables.shared), list(earlier))
+    turn = Turn(prompt, options, policy, on_message, stream, variables, list(earlier))
     past = turn.past
     told: Any = {"prompt": prompt}
     while True:

@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from claude_agent_sdk import (
@@ -21,7 +22,8 @@ from claude_agent_sdk import (
     tool,
 )
 
-from osprotocol.agents import Allow, Ask, claude
+from osprotocol.agents import Allow, Ask
+from osprotocol.agents._claude import session as claude
 from osprotocol.agents.claude import run_claude
 from tests.agents.suite import Run, Suite, call, effect, in_turn
 from tests.agents.suite.programs import ORIGIN_HEADER, origin
@@ -72,16 +74,17 @@ def options_of(cart: dict[str, int], **options: Any) -> ClaudeAgentOptions:
     )
 
 
-def query_with_origin(*, prompt: Any, options: ClaudeAgentOptions) -> Any:
-    """Tells the provider which step a request belongs to: a step that is killed makes all of its requests again."""
-    env = options.env | {"ANTHROPIC_CUSTOM_HEADERS": f"{ORIGIN_HEADER}: {origin()}"}
+def query_with_origin(is_parallel: bool, *, prompt: Any, options: ClaudeAgentOptions) -> Any:
+    """Names the source of a request. Only a session beside the killed one may repeat an answered request."""
+    source = f"{origin()}-request" if is_parallel else os.getpid()
+    env = options.env | {"ANTHROPIC_CUSTOM_HEADERS": f"{ORIGIN_HEADER}: {source}"}
     return query(prompt=prompt, options=replace(options, env=env))
 
 
-async def ask(run: Run, options: ClaudeAgentOptions, prompt: str = "Go.") -> ResultMessage:
+async def ask(run: Run, options: ClaudeAgentOptions, prompt: str = "Go.", is_parallel: bool = False) -> ResultMessage:
     """`run_claude` in the workflow; else `query`, with a `can_use_tool` that asks people about payments."""
     if run.ctx is not None:
-        claude.query = query_with_origin  # in the process of this program alone
+        claude.query = partial(query_with_origin, is_parallel)  # in the process of this program alone
         return await run_claude(run.ctx, prompt, options, policy=POLICY, at_most_once=False)
 
     async def can_use_tool(name, arguments, context):
@@ -163,6 +166,8 @@ async def side_by_side(run):
 
     async def both():
         hooks = {"PostToolUse": [HookMatcher(hooks=[note])]}
-        return await asyncio.gather(*(ask(run, options_of({"total": total}, hooks=hooks)) for total in (1, 2)))
+        return await asyncio.gather(
+            *(ask(run, options_of({"total": total}, hooks=hooks), is_parallel=True) for total in (1, 2))
+        )
 
     return [result.result for result in await run.host(both())], used

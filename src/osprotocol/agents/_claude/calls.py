@@ -14,6 +14,7 @@ from mcp.server.lowlevel import server as mcp_server
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._claude.transcript import Call, Transcript, blocks_of
+from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._hosted import setting, warn
 
 STALE = (
@@ -38,11 +39,13 @@ class Calls:
         directory: of Claude's shell, relative to `root`.
     """
 
-    def __init__(self, options: ClaudeAgentOptions, transcript: Transcript, key: str, *, shares_key: bool) -> None:
+    def __init__(
+        self, options: ClaudeAgentOptions, transcript: Transcript, changes: Changes, key: str, *, shares_key: bool
+    ) -> None:
         self._transcript, self._key, self._shares_key = transcript, key, shares_key
         has_settings = options.setting_sources != [] or options.settings or options.plugins
         self._may_filter = bool(has_settings or (options.hooks or {}).get("PostToolUse"))
-        self._first_entry_s = _FIRST_ENTRY_S
+        self._changes, self._first_entry_s = changes, _FIRST_ENTRY_S
         self._unanswered: list[Call] = []
         self._cut_off: list[Call] = []
         self.root, self.directory = os.path.realpath(options.cwd or "."), "."
@@ -89,7 +92,9 @@ class Calls:
 
     def _answer(self, call: Call, otherwise: str = "", *, is_ours: bool = True) -> None:
         fields = call.record.fields
-        result = {"content": fields.get("result", otherwise), "is_error": fields.get("failed", True)}
+        result = {"content": fields.get("result", otherwise)} | (
+            {"is_error": True} if fields.get("failed", True) else {}
+        )
         content = [{"type": "tool_result", "tool_use_id": call.id, **result}]
         if notice := fields.get("answer", {}).get("hookSpecificOutput", {}).get("additionalContext"):
             content.append({"type": "text", "text": notice})
@@ -147,6 +152,7 @@ class Calls:
         """Store fields, with the directory that a hook reports. Claude waits for that hook."""
         if not call.file:
             self.directory = fields["directory"] = os.path.relpath(asked["cwd"], self.root)  # noqa: ASYNC240 - no I/O
+        await self._changes.store()
         await asyncio.wrap_future(call.record.commit(**fields))
 
     async def after_call(self, asked: Any, id: str | None, context: Any) -> Any:
@@ -165,12 +171,13 @@ class Calls:
                 await self.commit(call, asked, result=one["tool_response"])
         return {}
 
-    def note(self, message: Message) -> None:
+    async def note(self, message: Message) -> None:
         """Store the results in a message. A resumed call is in no batch, and a batch may take long to end."""
         for block in getattr(message, "content", ()):
             if isinstance(block, ToolResultBlock):
                 for call in [one for one in self._unanswered if one.id == block.tool_use_id][:1]:
                     self._unanswered.remove(call)
+                    await self._changes.store()
                     call.record.commit(result=block.content or "", failed=bool(block.is_error))
 
 

@@ -37,7 +37,7 @@ class ClosedOver:
         self._objects: dict[str, Any] = {}
         for holder in holders:
             self._search(holder)
-        self._read()
+        self.read()
         self.shared = self._objects | ({"nonlocal": self._values} if self._values else {}) or None
 
     def has_found(self, callback: object) -> bool:
@@ -101,12 +101,12 @@ class ClosedOver:
         try:
             return await body()
         finally:
-            self._read()
+            self.read()
 
     @contextmanager
     def restored(self) -> Iterator[None]:
         """Around a step: a variable gets the value that its replay has put into `shared`."""
-        self._read()
+        self.read()
         before = dict(self._values)
         try:
             yield
@@ -115,7 +115,8 @@ class ClosedOver:
                 if self._values[name] is not before[name] and cell.cell_contents is not self._values[name]:
                     cell.cell_contents = self._values[name]
 
-    def _read(self) -> None:
+    def read(self) -> None:
+        """Put the current values of the variables into `shared`."""
         self._values.update({name: cell.cell_contents for name, cell in self._cells.items()})
 
 

@@ -76,7 +76,7 @@ class Hooks:
         if (call := self._calls.running(id, asked.get("agent_id", ""))) is None or "result" in call.record.fields:
             self._answers_by_id.setdefault(id, {})[place] = answer
         else:
-            call.record.commit(hooks=call.record.fields.get("hooks", {}) | {place: answer})
+            await self._calls.commit(call, asked, hooks=call.record.fields.get("hooks", {}) | {place: answer})
         return answer
 
     async def _check(self, asked: Any, id: str | None, context: Any) -> Any:

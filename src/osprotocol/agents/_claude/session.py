@@ -10,17 +10,28 @@ from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any
 
-from claude_agent_sdk import ClaudeAgentOptions, Message, ResultError, ResultMessage, StreamEvent, SystemMessage, query
+from claude_agent_sdk import (
+    ClaudeAgentOptions,
+    Message,
+    ProcessError,
+    ResultError,
+    ResultMessage,
+    StreamEvent,
+    SystemMessage,
+    query,
+)
 from claude_agent_sdk.types import DeferredToolUse
 
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.calls import LEFT_OUT, Calls, with_call_ids
+from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._claude.hooks import Hooks
 from osprotocol.agents._claude.sending import Sender
 from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
 from osprotocol.agents._claude.transcript import FOR_CALLER, Call, Entries, Transcript, is_prompt
+from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._streaming import Stream
@@ -83,7 +94,6 @@ class Turn:
     """One call of `run_claude`.
 
     Attributes:
-        has_variables: whether its callbacks can change variables of the workflow.
         earlier: the parts of the run's turns before it.
         decision: about the call at which the last part has stopped.
         failure: what the last part has left for the next step to raise.
@@ -94,7 +104,7 @@ class Turn:
     policy: Policy | None
     on_message: Callable[[Message], Awaitable[None] | None] | None
     stream: Stream
-    has_variables: bool
+    variables: ClosedOver
     earlier: list[Part]
     past: list[Part] = field(default_factory=list)
     decision: Outcome | None = None
@@ -113,7 +123,9 @@ class Turn:
             raise self.failure
         if record.fields["shares_key"]:
             warn("An earlier release began this step of Claude, so its calls share one idempotency key", in_steps=True)
-        return await _Session(self, step, name, record.fields["shares_key"]).run(is_repeated)
+        changes = Changes(self.variables, name)
+        async with changes.kept():
+            return await _Session(self, step, name, changes, record.fields["shares_key"]).run(is_repeated)
 
 
 def _is_from_release(step: RunningStep) -> bool:
@@ -125,13 +137,13 @@ def _is_from_release(step: RunningStep) -> bool:
 
 
 class _Session:
-    def __init__(self, turn: Turn, step: RunningStep, name: object, shares_key: bool) -> None:
+    def __init__(self, turn: Turn, step: RunningStep, name: object, changes: Changes, shares_key: bool) -> None:
         self._turn, self._given, self._past = turn, turn.options, turn.past
         self._transcript = Transcript(turn.options, name)
-        self._calls = Calls(turn.options, self._transcript, step.idempotency_key, shares_key=shares_key)
+        self._calls = Calls(turn.options, self._transcript, changes, step.idempotency_key, shares_key=shares_key)
         self._hooks, self._sender = Hooks(turn.options, turn.policy, self._calls), Sender(step, turn.stream)
         self._results: list[ResultMessage] = []
-        self._turns, self._recovered_turns, self._usd = Turns(), 0, 0.0
+        self._turns, self._usd = Turns(), 0.0
         self._is_new = turn.options.resume is None and not turn.options.continue_conversation
         self._continues = bool(turn.past or self._transcript.added)
         self._has_prompt = turn.past[-1].owes_prompt if turn.past else not self._continues
@@ -175,10 +187,7 @@ class _Session:
             prompts = [at for at, one in enumerate(kept) if is_prompt(one) and one["message"]["content"] != CONTINUE]
             kept = kept[max(prompts, default=0) :]
         self._sender.repeat(kept, transcript.calls)
-        answers = [one["message"] for one in kept if one["type"] == "assistant"]
-        self._recovered_turns = len({one.get("id") for one in answers if one.get("stop_reason") != "stop_sequence"})
-        if kept and is_repeated and self._turn.has_variables:
-            warn("The workflow's variables lack what Claude's tools changed in the interrupted step", in_steps=True)
+        self._turns.recover(kept)
 
     def _recover(self) -> None:
         calls, hooks, last = self._calls, self._hooks, self._past[-1] if self._past else None
@@ -237,7 +246,7 @@ class _Session:
         left: dict[str, Any] = {}
         if self._given.max_turns:
             turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past)
-            turns += self._recovered_turns
+            turns += self._turns.count
             if turns >= self._given.max_turns:  # Claude asks its model once more, whatever its limit is
                 self._is_last_turn, self._hooks.denial = True, "No turns are left."
             left["max_turns"] = max(self._given.max_turns - turns, 1)
@@ -251,11 +260,12 @@ class _Session:
         earlier, results, hooks = [part.result for part in self._past], self._results, self._hooks
         try:
             await self._follow()
-        except ResultError as error:
-            if not (self._continues and results):
+        except ProcessError as error:  # after an interrupted turn, the SDK does not make it a `ResultError`
+            if not (self._continues and results and results[-1].is_error):
                 raise
             if not self._is_last_turn:
-                raise session_error(added_up([*earlier, results[-1]]), self._given, error) from None
+                known = error if isinstance(error, ResultError) else None
+                raise session_error(added_up([*earlier, results[-1]]), self._given, known) from None
         finally:
             self._sender.settle()
             self._usd, tokens = spent_in(results[-1], earlier, is_new=self._is_new) if results else (0, 0)
@@ -287,8 +297,7 @@ class _Session:
         return replace(part, hook_answers=call.record.fields["hooks"], directory=call.record.fields["directory"])
 
     def _part(self, result: ResultMessage) -> Part:
-        turns = self._turns.count + self._recovered_turns
-        return Part(result, self._transcript.added, turns, self._usd, directory=self._calls.directory)
+        return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)
 
     def _held(self) -> Call | None:
         """The call for which Claude has stopped, if people must decide about it."""
@@ -322,10 +331,11 @@ class _Session:
                 raise
 
     async def _note(self, message: Message) -> None:
-        for reader in (self._calls, self._turns, self._sender):
-            reader.note(message)
+        await self._calls.note(message)
+        self._turns.note(message)
+        self._sender.note(message)
         if isinstance(message, ResultMessage):
-            self._results.append(message)
+            self._results.append(self._turns.with_recovered(message))
             self._transcript.is_closed = self._held() is not None  # the end of a background task would begin a turn
         is_wanted = self._given.include_partial_messages or not isinstance(message, StreamEvent)
         if is_wanted and self._turn.on_message and inspect.isawaitable(waiting := self._turn.on_message(message)):

@@ -21,6 +21,18 @@ class Turns:
     def __init__(self) -> None:
         self._ids: set[str | None] = set()
         self._streams = 0
+        self._recovered: list[dict[str, int]] = []
+
+    def recover(self, entries: list[Any]) -> None:
+        """Take in the answers that the step's earlier tries have left in the transcript."""
+        said = (one["message"] for one in entries if one["type"] == "assistant")
+        usage_by_id = {one.get("id"): one.get("usage", {}) for one in said if one.get("model") != "<synthetic>"}
+        self._recovered = [{name: one.get(name) or 0 for name in _TOKENS} for one in usage_by_id.values()]
+
+    def with_recovered(self, result: ResultMessage) -> ResultMessage:
+        """A result with the turns and tokens of those answers."""
+        usage = reduce(_sum, self._recovered, result.usage)
+        return replace(result, num_turns=result.num_turns + len(self._recovered), usage=usage)
 
     def note(self, message: Message) -> None:
         """Take in a message of the session."""
@@ -32,7 +44,7 @@ class Turns:
     @property
     def count(self) -> int:
         """A gateway may give all answers one id, and an answer may come without a stream."""
-        return max(len(self._ids), self._streams)
+        return len(self._recovered) + max(len(self._ids), self._streams)
 
 
 def added_up(parts: list[ResultMessage]) -> ResultMessage:
@@ -96,4 +108,5 @@ def session_error(total: ResultMessage, options: ClaudeAgentOptions, error: Resu
         same = ResultError(str(error), data)
         same.exit_code = error.exit_code
         return same
+    reached = reached or "; ".join(total.errors or ()) or total.result
     return ResultError(f"Claude Code returned an error result: {reached}", data | {"errors": [reached]}, exit_code=1)
