@@ -49,7 +49,7 @@ def conversation(body: str) -> str:
 
 
 def without_marks(block: dict[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in block.items() if key != "cache_control"}
+    return {key: value for key, value in sorted(block.items()) if key != "cache_control"}
 
 
 suite = Suite(__name__, page="claude.md", normalize=conversation)

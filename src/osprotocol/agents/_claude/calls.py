@@ -44,7 +44,8 @@ class Calls:
     ) -> None:
         self._transcript, self._key, self._shares_key = transcript, key, shares_key
         has_settings = options.setting_sources != [] or options.settings or options.plugins
-        self._may_filter = bool(has_settings or (options.hooks or {}).get("PostToolUse"))
+        hooks = (options.hooks or {}).get("PostToolUse", ())
+        self._filters = bool(has_settings) + sum(len(one.hooks) for one in hooks)
         self._changes, self._first_entry_s = changes, _FIRST_ENTRY_S
         self._unanswered: list[Call] = []
         self._cut_off: list[Call] = []
@@ -155,14 +156,17 @@ class Calls:
         await self._changes.store()
         await asyncio.wrap_future(call.record.commit(**fields))
 
-    async def after_call(self, asked: Any, id: str | None, context: Any) -> Any:
-        """Commit a call. Other hooks may yet change its result."""
+    async def after_call(self, asked: Any, id: str | None, context: Any, hook: Any = None) -> Any:
+        """Commit a call, after a `hook` of the user's. Its result counts only if no other hook can change it."""
+        answer = {} if hook is None else await hook(asked, id, context)
         if (call := self.running(id, asked.get("agent_id", ""))) is not None and not asked.get("is_interrupt"):
-            result = asked.get("tool_response")
-            is_final = call.tool.startswith("mcp__") and isinstance(result, list | str) and not self._may_filter
-            result = asked.get("error", result if is_final else _RESULT_LOST)
-            await self.commit(call, asked, result=result, failed="error" in asked)
-        return {}
+            output = answer.get("hookSpecificOutput", {})
+            result = output.get("updatedToolOutput", output.get("updatedMCPToolOutput", asked.get("tool_response")))
+            is_final = self._filters == (hook is not None) and "decision" not in answer
+            if not (is_final and call.tool.startswith("mcp__") and isinstance(result, list | str)):
+                result = call.record.fields.get("result", _RESULT_LOST)
+            await self.commit(call, asked, result=asked.get("error", result), failed="error" in asked)
+        return answer
 
     async def after_batch(self, asked: Any, id: str | None, context: Any) -> Any:
         """Commit the results as the model receives them, before it does."""

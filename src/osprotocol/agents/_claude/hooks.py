@@ -50,6 +50,10 @@ class Hooks:
             replace(matcher, hooks=[partial(self._once, f"{at}.{n}", hook) for n, hook in enumerate(matcher.hooks)])
             for at, matcher in enumerate(hooks.get("PreToolUse", ()))
         ]
+        hooks["PostToolUse"] = [
+            replace(matcher, hooks=[partial(self._calls.after_call, hook=hook) for hook in matcher.hooks])
+            for matcher in hooks.get("PostToolUse", ())
+        ]
         # Also without a policy: if this process dies, Claude cannot ask the hook any more, and calls no tool.
         ours = {"PreToolUse": self._check, "UserPromptSubmit": self._prompted, "PostToolBatch": self._calls.after_batch}
         for event, hook in (
