@@ -156,9 +156,8 @@ async def test_a_decision_stands(adapter, decision, meanwhile, model, monkeypatc
         told = "Closed."
     if meanwhile in ("new Deny", "tool removed") or expected_end != "completed":
         refunds = []
-    # An interrupted step runs again with its key. A session of Claude that asks nobody is a single step.
-    may_repeat = meanwhile == "kill" or (adapter, decision, meanwhile) == ("claude", "deny", "retry")
-    effects = list(dict.fromkeys(ledger())) if may_repeat else ledger()
+    # An interrupted step runs again with its key.
+    effects = list(dict.fromkeys(ledger())) if meanwhile == "kill" else ledger()
     assert [effect for effect, _ in effects] == ["look up", *refunds]
     assert len({key for _, key in effects}) == len(effects)
     assert end == expected_end, request and request.prompt

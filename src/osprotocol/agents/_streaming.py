@@ -1,57 +1,21 @@
-"""The parts for tool calls and their results, which every adapter sends with ``stream="events"``.
-
-The model's step sends a call, so it precedes its approval. The tool's step sends the result. If there is no such step,
-as after a rejection, or it fails, the model's next step does. So streaming adds nothing to the journal.
-"""
+"""The parts for tool calls and their results, which every adapter sends with ``stream="events"``."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final, Literal
-from weakref import WeakKeyDictionary
 
 from pydantic_core import from_json, to_json
 
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._values.serialization.untyped import dump_untyped
-from osprotocol.context import CurrentStep
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 Stream = bool | Literal["events"]
 EVENTS: Final = "events"
 _CHARACTERS = 65_536
-_open_calls: WeakKeyDictionary[object, dict[str, str]] = WeakKeyDictionary()
-
-
-def open_calls() -> dict[str, str]:
-    """By id, the tools of the calls whose results no step has sent. Change it outside of steps, so that replays do."""
-    attempt = executing_attempt.get()
-    return {} if attempt is None else _open_calls.setdefault(attempt, {})
-
-
-def send_call(step: CurrentStep, id: str, tool: str, arguments: Any) -> None:
-    """Send a call. Arguments that are no JSON object, or too large for a part, go as text under ``input``."""
-    part = {"type": "tool_call", "id": id, "tool": tool}
-    with suppress(ValueError, TypeError, InvalidValueError, LimitExceededError):
-        parsed = from_json(arguments) if arguments and isinstance(arguments, str) else arguments or {}
-        if isinstance(parsed, dict):
-            step.send(part | {"arguments": parsed})
-            return
-    step.send(part | {"arguments": {"input": _text_of(arguments)}})
-
-
-def send_result(step: CurrentStep, id: str, tool: str, result: Any) -> None:
-    """Send a result as text. No value may fail the step: its tool has had its effect."""
-    step.send({"type": "tool_result", "id": id, "tool": tool, "result": _text_of(result)})
-
-
-def send_open_results(step: CurrentStep, results: Iterable[tuple[str, Any]]) -> None:
-    """Send those of the results at the end of a model's prompt that no tool's step has sent."""
-    for id, result in results:
-        if (tool := open_calls().get(id)) is not None:
-            send_result(step, id, tool, result)
 
 
 def call_part(id: str, tool: str, arguments: Any) -> bytes:
