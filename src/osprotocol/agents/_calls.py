@@ -99,6 +99,11 @@ class CallRecord:
         key: str | None = self.fields.get("key")
         return self._root + key if key and key.startswith(":") else key
 
+    @property
+    def is_asked_again(self) -> bool:
+        """Whether its next try may have a decision of its own, as each had in release 0.3.0, which stored no key."""
+        return self.key is None or self._tries.total() < self.fields.get("asked_tries", 0)
+
     def keep_key(self, key: str) -> None:
         """Store its key. That omits the run, since a fork has other keys."""
         self.update(key=key.removeprefix(self._root))
@@ -115,9 +120,10 @@ class CallRecord:
         def enter() -> None:
             step = running.get()
             assert isinstance(step, RunningStep)
-            if is_first and is_original:
+            if is_original and (is_first or self.key is None):  # in release 0.3.0, each try had its own
+                self.fields |= {} if is_first else {"asked_tries": self._tries.total()}
                 self.keep_key(step.idempotency_key)
-            elif (key := self.key) is not None:  # in release 0.3.0, each try had its own
+            elif (key := self.key) is not None:
                 step.use_keys(lambda: key if is_original else f"{key}:{digest}")
 
         return enter
@@ -224,6 +230,15 @@ def has_lone_verdicts() -> bool:
     """Whether an earlier pass has left a record that is only a verdict."""
     attempt = executing_attempt.get()
     return attempt is not None and attempt.local(_Counts).has_lone_verdicts
+
+
+def is_passed_by_release() -> bool:
+    """Whether release 0.3.0 went on from here. It left no trace of a call that a guard blocked."""
+    attempt = executing_attempt.get()
+    if attempt is None or attempt.replay.expected is None or (last := attempt.replay.last_delivered) is None:
+        return False
+    is_old = last.kind == "step" and last.format < SAFE_RECOVERY and has_lone_verdicts()
+    return is_old and not any(name.startswith(_CALL) for _, name in attempt.replay.patches)
 
 
 def _next_patch(kind: str, call: object, tool: str, arguments: Any) -> tuple[str, str] | None:

@@ -15,7 +15,7 @@ from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
-from osprotocol.agents._calls import CallRecord
+from osprotocol.agents._calls import CallRecord, is_passed_by_release
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.protocol.approval import ApprovalConfig
 
@@ -140,6 +140,8 @@ class Verdict:
             self._is_inferred = True
             self.is_from_release = any(one.kind == "request" and one.completed for one in history.questions)
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
+        if isinstance(current, Allow) and self._form and not history.is_over and is_passed_by_release():
+            return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
         return Allow() if history.has_begun and not history.questions else current
 
     def _history_here(self, arguments: dict[str, Any]) -> History:

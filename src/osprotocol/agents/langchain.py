@@ -142,8 +142,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
             or host_records(call["id"], content)
         ):
             label = label_of(request)
-            # One decision covers all tries. Release 0.3.0, which stored no key, asked about each.
-            if label not in record.decisions or (record.key is None and history(call["args"]).questions):
+            if label not in record.decisions or (record.is_asked_again and history(call["args"]).questions):
                 with about(content), setting(allowed, seen._replace(is_approved=True)):
                     record.decisions[label] = await _decision(self._rules, request, handler, history, record)
             outcome, arguments = record.decisions[label]
