@@ -6,11 +6,14 @@ that has changed. The call's record therefore says which tries they let through,
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from contextvars import ContextVar
 from typing import Any
 
 from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.marks import short_digest
 from osprotocol._values.json import decode, encode
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
@@ -19,6 +22,10 @@ from osprotocol.agents._hosted import warn
 from osprotocol.errors import InvalidValueError, OSProtocolError
 
 _UNSTORABLE = (UnstorableError, InvalidValueError, ValueError)
+_RANDOM_ID = re.compile(r"lc_[0-9a-f-]{36}")  # LangChain gives a message that no step has made another in each pass
+
+objection: ContextVar[str | None] = ContextVar("osprotocol_objection", default=None)
+"""What guards now say against a call that they had let through. It also stops the calls of an agent in that call."""
 
 
 class _NotAgain(BaseException):
@@ -40,18 +47,22 @@ class Guards:
     """Exceptions that leave the call unfinished."""
 
     def __init__(self, record: CallRecord, tool: str, stage: str = "") -> None:
-        attempt = executing_attempt.get()
+        attempt, hosted = executing_attempt.get(), hosting.get()
         assert attempt is not None
         self.record, self.tool = record, tool
         self._name, self._attempt = record.next_passage(stage), f"{attempt.claim.id} {attempt.replay.retry_event}"
         stored = record.fields.get("guards", {}).get(self._name, {})
         self._expected: list[str] = stored.get("tries", [])
         self._end: dict[str, Any] | None = stored.get("end")
-        if self._end is not None and self._end.get("attempt", self._attempt) != self._attempt:
+        had_raised = self._end is not None and self._end.get("attempt", self._attempt) != self._attempt
+        if had_raised and not (hosted and hosted.numbering._was_passed):  # or else the workflow has handled the error
             self._end = None
+            if self._expected:  # the error has stopped that try
+                record.fields.pop("blocked", None)
         self._tries: list[str] = []
         self._outcomes: list[str] = []
         self._last: Any = None
+        self._error: Exception | None = None
         self._effect: tuple[str, Any] = "", None
 
     def dump(self, result: Any) -> Any:
@@ -98,12 +109,13 @@ class Guards:
         self._last = None
         try:
             result = await call()
-        except Exception:
+        except Exception as error:
+            self._last, self._error = {"raised": True}, error
             self._outcomes.append("error")
             raise
         digest = ""
         with suppress(*_UNSTORABLE):
-            digest = short_digest((text := encode({"result": dump(result)})).encode())
+            digest = short_digest(_RANDOM_ID.sub("", text := encode({"result": dump(result)})).encode())
             self._last = decode(text)  # a copy: the guards may change the result in place
         self._outcomes.append(digest)
         return result
@@ -128,12 +140,13 @@ class Guards:
         now = self._dumped(answer, error)
         if self._end is not None and self._end["after"] == self._outcomes:
             first = self._end.get("answer", self._last)
-            if first != now and "error" in first:
-                raise load_tagged(first["error"])
-            if first != now:
-                return self.load(first["result"])
+            with suppress(*([LookupError] if now and not missing else [])):  # a deploy has renamed a class
+                if first != now and "result" in first:
+                    return self.load(first["result"])
+                if first != now:
+                    error = load_tagged(first["error"]) if "error" in first else self._error
         elif now is not None:
-            if missing and (self._tries != self._expected or "blocked" in self.record.fields):
+            if missing and self._tries != self._expected:
                 warn_of_objection(self.tool)
             self._store(now, is_failure=self.is_failure(answer))
         if isinstance(error, _NotAgain):
@@ -144,7 +157,9 @@ class Guards:
         return answer
 
     def _dumped(self, answer: Any, error: BaseException | None) -> dict[str, Any] | None:
-        if isinstance(error, OSProtocolError | _NotAgain) or (self.is_failure(error) and "error" in self._outcomes):
+        if error is not None and error is self._error:
+            return {"raised": True}
+        if isinstance(error, OSProtocolError | _NotAgain):
             return None  # the journal has the cause
         try:
             text = encode({"result": self.dump(answer)} if error is None else {"error": dump_tagged(error)})
@@ -167,4 +182,5 @@ class Guards:
 
 def warn_of_objection(tool: str) -> None:
     """Say that a guard has stopped a call which it had let through before a wait or a crash."""
-    warn(f"a guard let a call of {tool!r} through, but blocked it on replay before it had a result; it was stopped")
+    text = f"a guard let a call of {tool!r} through, but blocked it on replay before it had a result; it was stopped"
+    warn(text, in_steps=True)

@@ -14,8 +14,8 @@ from langgraph.errors import GraphBubbleUp
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._runtime.records import Recorded
 from osprotocol.agents._calls import BLOCKED, CallRecord
-from osprotocol.agents._guards import Guards
-from osprotocol.agents._hosted import setting
+from osprotocol.agents._guards import Guards, objection, warn_of_objection
+from osprotocol.agents._hosted import running_step, setting
 from osprotocol.agents._langgraph.sending import messages_in
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.values import GraphValues
@@ -34,9 +34,6 @@ class ToolGuards(Guards):
         request: as the `ToolNode` has made it.
         execute: runs the tool, below all middleware.
         durable: the agent's `Durable`, if it is known by now.
-
-    Attributes:
-        objection: during `replay`, what the guards now say instead.
     """
 
     jumps = (GraphBubbleUp,)
@@ -44,7 +41,6 @@ class ToolGuards(Guards):
     def __init__(self, record: CallRecord, request: Any, execute: Callable[..., Any], durable: Any) -> None:
         super().__init__(record, request.tool_call["name"])
         self._request, self._execute, self.durable = request, execute, durable
-        self.objection: str | None = None
 
     def dump(self, result: Any) -> Any:
         return _VALUES.dump(result)
@@ -60,6 +56,9 @@ class ToolGuards(Guards):
     async def execute(self, request: Any) -> Any:
         """Run the tool, unless middleware after `Durable` has made it a call that the policy has not seen."""
         call, seen = request.tool_call, allowed.get()
+        if (reason := objection.get()) is not None and running_step():  # a further attempt of a step that had begun
+            warn_of_objection(self.tool)
+            return refusal(request, reason)
         if request.tool is not None and seen is not None:
             names = {call["name"], request.tool.name} - seen.names
             for name in names or ([] if seen.is_approved or call["args"] == seen.arguments else [call["name"]]):
@@ -76,18 +75,16 @@ class ToolGuards(Guards):
 
     def stops(self, execution: Callable[[], Sequence[Recorded]]) -> bool:
         """Whether a try must not begin, because the guards have blocked it on this replay or an earlier one."""
-        if (self.objection is None and "blocked" not in self.record.fields) or execution():
+        if (objection.get() is None and "blocked" not in self.record.fields) or execution():
             return False
-        self.record.fields.setdefault("blocked", self.objection)
+        self.record.fields.setdefault("blocked", objection.get())
+        warn_of_objection(self.tool)
         return True
 
     async def replay(self, label: str, answer: Any) -> None:
         if self.durable is not None and label == label_of(self._request):
-            self.objection = next((str(one.text) for one in messages_in(answer)), BLOCKED)
-            try:
+            with setting(objection, next((str(one.text) for one in messages_in(answer)), BLOCKED)):
                 await self.durable.awrap_tool_call(self._request, self.execute)
-            finally:
-                self.objection = None
 
 
 class Allowed(NamedTuple):

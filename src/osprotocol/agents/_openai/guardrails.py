@@ -11,7 +11,7 @@ from agents import ToolGuardrailFunctionOutput, ToolInputGuardrail, ToolOutputGu
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
 from osprotocol.agents._calls import BLOCKED
-from osprotocol.agents._guards import Guards, warn_of_objection
+from osprotocol.agents._guards import Guards, objection, warn_of_objection
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope
 
 
@@ -42,7 +42,11 @@ def _recorded(run: Callable[..., Any]) -> Any:
         record, is_input = scope.record_of(call), isinstance(guardrail, ToolInputGuardrail)
 
         async def ask() -> Any:
-            answer = await run(guardrail, data)
+            try:
+                answer = await run(guardrail, data)
+            except Exception:
+                scope.objections[call.id] = BLOCKED
+                raise
             if not is_input or answer.behavior["type"] == "allow":
                 return answer
             scope.objections[call.id] = answer.behavior.get("message", BLOCKED)
@@ -57,7 +61,8 @@ def _recorded(run: Callable[..., Any]) -> Any:
 def objection_to(scope: Scope, call: ToolCall, execution: Callable[[], list[Recorded]]) -> str | None:
     """What the model is told about a call that has no result, and that a guardrail has blocked only on replay."""
     record = scope.record_of(call)
-    if call.id in scope.objections and "blocked" not in record.fields and not execution():
+    objection.set(scope.objections.get(call.id, objection.get()))  # each call has its own task
+    if objection.get() is not None and "blocked" not in record.fields and not execution():
         warn_of_objection(call.tool)
-        record.update(blocked=scope.objections[call.id])
+        record.update(blocked=objection.get())
     return record.fields.get("blocked")

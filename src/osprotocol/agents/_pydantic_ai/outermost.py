@@ -38,7 +38,7 @@ class Outermost(AbstractCapability[Any]):
         if "blocked" in record.fields:
             raise ToolFailed(record.fields["blocked"])
         try:
-            with setting(tool_guards, guards := ToolGuards(record, ctx)):
+            with setting(tool_guards, guards := ToolGuards(record, ctx, args)):
                 result = await guards.run(lambda: handler(args))
         except ApprovalRequired:
             run.calls.put_back(call_of(call), record)

@@ -39,7 +39,7 @@ from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._calls import BLOCKED, CallRecord
-from osprotocol.agents._guards import Guards
+from osprotocol.agents._guards import Guards, warn_of_objection
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
@@ -169,23 +169,29 @@ class ToolGuards(Guards):
 
     signals = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
 
-    def __init__(self, record: CallRecord, ctx: RunContext[Any]) -> None:
+    def __init__(self, record: CallRecord, ctx: RunContext[Any], args: dict[str, Any]) -> None:
         super().__init__(record, ctx.tool_name or "", "approved" * ctx.tool_call_approved)
-        self.ctx = ctx
+        self.ctx, self._args = ctx, args
         self.arguments: Any = None
         self._checked: tuple[Any, int] = None, 0
 
     def repeats(self, arguments: Any) -> bool:
         """Whether the policy has just allowed a try with these arguments. Release 0.3.0 asked about each."""
         (earlier, tries), self._checked = self._checked, (arguments, len(self._tries))
-        return earlier == arguments and tries < len(self._tries) and self.record.key is not None
+        return earlier == arguments and tries < len(self._tries) and not self.record.is_asked_again
 
     async def replay(self, label: str, answer: Any) -> None:
         async def block() -> None:  # for an interrupted step that a person retries
+            warn_of_objection(self.tool)
             raise ToolFailed(BLOCKED)
 
         ctx = self.ctx
-        if step_records(label, call := [[run_of(ctx).label, ctx.tool_call_id]]):
+        if label == "hosted" and self._end is not None and ctx.tool_manager is not None:  # all its steps have ended
+            tool, key = (ctx.tool_manager.tools or {})[self.tool], f"{run_of(ctx).label} {ctx.tool_call_id}"
+            run = partial(ctx.tool_manager.toolset.call_tool, self.tool, self._args, ctx, tool)
+            await self.make_try(label, lambda: current_context().host(run(), key=key), self.dump)
+            ctx.usage.tool_calls += 1
+        elif step_records(label, call := [[run_of(ctx).label, ctx.tool_call_id]]):
             stored = await _tool_step(ctx, label, call, block, {}, ContextChanges(ctx))
             ctx.usage.tool_calls += "result" in stored
 
