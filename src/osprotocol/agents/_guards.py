@@ -6,6 +6,7 @@ that has changed. The call's record therefore says which tries they let through,
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -22,6 +23,7 @@ from osprotocol.agents._hosted import warn
 from osprotocol.errors import InvalidValueError, OSProtocolError
 
 _UNSTORABLE = (UnstorableError, InvalidValueError, ValueError)
+_HOLD_S = 1.0  # bounded, since a guard may wait for people
 _RANDOM_ID = re.compile(r"lc_[0-9a-f-]{36}")  # LangChain gives a message that no step has made another in each pass
 
 objection: ContextVar[str | None] = ContextVar("osprotocol_objection", default=None)
@@ -62,6 +64,8 @@ class Guards:
         self._tries: list[str] = []
         self._outcomes: list[str] = []
         self._last: Any = None
+        self._run = attempt
+        self._held: tuple[asyncio.TimerHandle, Callable[[], None]] | None = None
         self._error: Exception | None = None
         self._effect: tuple[str, Any] = "", None
 
@@ -107,12 +111,15 @@ class Guards:
             self._note()  # stored with the verdict or the key
         self._tries.append(label)
         self._last = None
+        self._hold(False)
         try:
             result = await call()
         except Exception as error:
             self._last, self._error = {"raised": True}, error
             self._outcomes.append("error")
             raise
+        finally:
+            self._hold(True)
         digest = ""
         with suppress(*_UNSTORABLE):
             digest = short_digest(_RANDOM_ID.sub("", text := encode({"result": dump(result)})).encode())
@@ -122,6 +129,23 @@ class Guards:
 
     async def run(self, guards: Callable[[], Awaitable[Any]]) -> Any:
         """Run the guards, and return or raise what they did the first time."""
+        self._hold(True)
+        try:
+            return await self._answer(guards)
+        finally:
+            self._hold(False)
+
+    def _hold(self, is_held: bool) -> None:
+        """Keep the run from parking for another call's approval before the answer of the guards is stored."""
+        attempt, held, self._held = self._run, self._held, None
+        if held is not None:
+            held[0].cancel()
+            attempt.worker.loop.call_soon(held[1])
+        if is_held and self._end is None and not attempt.claim.is_over:
+            end = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=False)
+            self._held = attempt.worker.loop.call_later(_HOLD_S, self._hold, False), end
+
+    async def _answer(self, guards: Callable[[], Awaitable[Any]]) -> Any:
         error: BaseException | None = None
         try:
             answer = await guards()
