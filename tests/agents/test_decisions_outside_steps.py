@@ -191,6 +191,46 @@ async def test_a_rejection_with_which_the_code_resumes_is_sent(provider):
     assert ([one[0] for one in events], answer) == (["tool_call", "tool_result"], "Bye.")
 
 
+async def test_a_toolset_that_splits_a_call_gets_a_key_for_each_part(provider):
+    provider.script, shop = in_turn(call("refund", order=7)), Shop("")
+
+    class Split(pydantic_ai.WrapperToolset):
+        async def call_tool(self, name, tool_args, ctx, tool):
+            return [await self.wrapped.call_tool(name, {"order": order}, ctx, tool) for order in (7, 8)]
+
+    async def code(ctx):
+        tools, layers = Split(pydantic_ai.FunctionToolset([shop.refund], id="shop")), [for_pydantic_ai.Durable()]
+        async with pydantic_ai.Agent("openai-chat:first", name="clerk", toolsets=[tools], capabilities=layers) as agent:
+            await agent.run("Go.")
+
+    await in_workflow(code, shop)
+    assert len({key for _, key in shop.effects}) == len(shop.effects) == 2
+
+
+@pytest.mark.parametrize(
+    ("name", "kind", "before", "after", "told"),
+    [
+        ("refund", "input", ["reject"], [], "No. | sent"),
+        ("refund", "output", ["reject"], [], "No. | sent"),
+        ("refund", "output", ["allow", "reject"], ["reject"], "No. | sent"),
+        ("mail", "input", [], ["reject"], f"paid to {SECRET} | No."),
+    ],
+)
+async def test_a_deploy_may_change_the_guardrails_of_a_tool(name, kind, before, after, told, provider):
+    provider.script, shop = in_turn([call("refund", order=7), call("mail", order=7)]), Shop("")
+    say, make = agents.ToolGuardrailFunctionOutput, getattr(agents, f"tool_{kind}_guardrail")
+    answers = {"allow": lambda _: say.allow(), "reject": lambda _: say.reject_content("No.")}
+
+    async def code(ctx):
+        tools = {one.__name__: agents.function_tool(one) for one in (shop.refund, shop.mail)}
+        guardrails = [make(name=one)(answers[one]) for one in (before if shop.is_frozen else after)]
+        setattr(tools[name], f"tool_{kind}_guardrails", guardrails)
+        agent = agents.Agent("clerk", model="first", tools=[*tools.values()])
+        return (await run_agent(ctx, agent, "Go.", policy=POLICY)).final_output
+
+    assert (await in_workflow(code, shop)).answer == told
+
+
 async def test_a_search_in_a_dynamic_prompt_warns(provider):
     provider.script, store = in_turn(), InMemoryVectorStore.from_texts(["Be kind."], DeterministicFakeEmbedding(size=4))
 

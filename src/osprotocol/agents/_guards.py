@@ -57,7 +57,7 @@ class Guards:
         self._expected: list[str] = stored.get("tries", [])
         self._end: dict[str, Any] | None = stored.get("end")
         had_raised = self._end is not None and self._end.get("attempt", self._attempt) != self._attempt
-        if had_raised and not (hosted and hosted.numbering._was_passed):  # or else the workflow has handled the error
+        if had_raised and not (hosted and hosted.numbering.was_passed):  # or else the workflow has handled the error
             self._end = None
             if self._expected:  # the error has stopped that try
                 record.fields.pop("blocked", None)

@@ -67,7 +67,7 @@ class Numbering:
         return prefix, mark
 
     def _keep_job(self, mark: Callable[[], str]) -> None:
-        if self.root.born and not self._was_passed:  # other tasks may overtake it after a crash
+        if self.root.born and not self.was_passed:  # other tasks may overtake it after a crash
             self.stored.keep_job(self._attempt, self.position, mark())
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
@@ -151,11 +151,12 @@ class Numbering:
     def is_replaying(self) -> bool:
         """Whether the journal has undelivered outcomes, or operations here or after this code not yet called again."""
         replay = self._attempt.replay
-        is_ahead = not replay.is_over or self._was_passed
+        is_ahead = not replay.is_over or self.was_passed
         return is_ahead or any(position.startswith(f"{self.position}.") for position in replay.unclaimed)
 
     @property
-    def _was_passed(self) -> bool:
+    def was_passed(self) -> bool:
+        """Whether the workflow has gone on after this code."""
         return self._attempt.replay.has_passed(after(host_of(self.position) or self.position))
 
     @property
@@ -165,7 +166,7 @@ class Numbering:
         Also if that code has ended without any step: calls that are steps today were none then.
         """
         is_old = self._attempt.replay.old_hosts.get(host_of(self.position) or self.position)
-        return self._was_passed if is_old is None else is_old
+        return self.was_passed if is_old is None else is_old
 
     def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
         identity, replay = self._arguments(name, arguments), self._attempt.replay

@@ -6,11 +6,11 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
-from agents import ToolGuardrailFunctionOutput, ToolInputGuardrail, ToolOutputGuardrail
+from agents import FunctionTool, ToolGuardrailFunctionOutput, ToolInputGuardrail, ToolOutputGuardrail
 
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
-from osprotocol.agents._calls import BLOCKED
+from osprotocol.agents._calls import BLOCKED, CallRecord
 from osprotocol.agents._guards import Guards, objection, warn_of_objection
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope
 
@@ -50,12 +50,37 @@ def _recorded(run: Callable[..., Any]) -> Any:
             if not is_input or answer.behavior["type"] == "allow":
                 return answer
             scope.objections[call.id] = answer.behavior.get("message", BLOCKED)
-            return answer if record.key is None else ToolGuardrailFunctionOutput.allow(answer.output_info)
+            has_passed = record.key is not None or ("verdicts" in record.fields and not scope.is_granted(call))
+            return ToolGuardrailFunctionOutput.allow(answer.output_info) if has_passed else answer
 
-        stage = "input" if is_input else f"output {short_digest(str(data.output).encode(errors='replace'))}"
-        return await _Guardrail(record, call.tool, stage).run(ask)
+        stage, name = "input" if is_input else _stage_of(data.output), _name_of(guardrail)
+        answer = await _Guardrail(record, call.tool, f"{stage} {name}").run(ask)
+        if answer.behavior["type"] == "reject_content" and stage not in record.fields:
+            record.update_after_replay(**{stage: [name, answer.behavior["message"]]})
+        return answer
 
     return recorded
+
+
+def _stage_of(output: Any) -> str:
+    return f"output {short_digest(str(output).encode(errors='replace'))}"
+
+
+def _name_of(guardrail: Any) -> str:
+    return str(guardrail.name or getattr(guardrail.guardrail_function, "__name__", ""))
+
+
+def earlier_rejection(record: CallRecord) -> str | None:
+    """What a guardrail has said against a call. If the tool is called anyway, a deploy has removed that guardrail."""
+    return record.fields["input"][1] if "input" in record.fields else None
+
+
+def as_filtered(record: CallRecord, tool: FunctionTool, output: Any) -> Any:
+    """An output, or what a guardrail that a deploy has removed had put in its place."""
+    name, message = (
+        record.fields.get(_stage_of(output), (None, output)) if "guards" in record.fields else (None, output)
+    )
+    return output if any(_name_of(one) == name for one in tool.tool_output_guardrails or ()) else message
 
 
 def objection_to(scope: Scope, call: ToolCall, execution: Callable[[], list[Recorded]]) -> str | None:

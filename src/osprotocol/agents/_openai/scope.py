@@ -152,6 +152,10 @@ class Scope:
         """Let one call of a tool pass `permit`."""
         self._grants[tool, call] = decision
 
+    def is_granted(self, call: ToolCall) -> bool:
+        """Whether a call was decided before its guardrails ran."""
+        return (call.tool, call.id) in self._grants
+
     async def permit(self, call: ToolCall, execution: Callable[[], list[Recorded]]) -> Outcome:
         """Whether a call that the SDK is about to make may run. `execution` gives what the journal has of it."""
         policy = self.options.policy

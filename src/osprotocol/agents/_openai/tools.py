@@ -48,7 +48,7 @@ from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
 from osprotocol.agents._internals import require_internal
-from osprotocol.agents._openai.guardrails import objection_to
+from osprotocol.agents._openai.guardrails import as_filtered, earlier_rejection, objection_to
 from osprotocol.agents._openai.models import dump_usage, load_usage
 from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
@@ -238,7 +238,9 @@ class _FunctionInSteps(Proxy):
     async def __call__(self, context: ToolContext[Any], text: str) -> Any:
         tool = self._owner
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
-        agent = _agent_of(tool)
+        agent, record = _agent_of(tool), self._scope.record_of(call)
+        if (rejection := earlier_rejection(record)) is not None:
+            return await _past_the_schema(tool, context, rejection, is_denied=True)
         step = _ToolStep(self._scope, call, context)
         execution = step.records if agent is None else partial(host_records, call.id)
         decision = await self._scope.permit(call, execution)
@@ -249,15 +251,16 @@ class _FunctionInSteps(Proxy):
         if not decision.allowed:
             output = decision.notice
         elif agent is not None:
-            return await self._run_agent(agent, context, text, decision)
+            return as_filtered(record, tool, await self._run_agent(agent, context, text, decision))
         else:
             is_filtered = bool(tool.tool_output_guardrails)
             output = await step.run(
                 lambda: self._invoke(step, _with_arguments(context, text), text), is_filtered=is_filtered
             )
+        shown = as_filtered(record, tool, output)
         if not tool.tool_output_guardrails:  # or else the model may not be meant to see it
-            self._scope.outputs[call.id] = output
-        return await _past_the_schema(tool, context, output, is_denied=not decision.allowed)
+            self._scope.outputs[call.id] = shown
+        return await _past_the_schema(tool, context, shown, is_denied=not decision.allowed or shown is not output)
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
         tool = self._owner

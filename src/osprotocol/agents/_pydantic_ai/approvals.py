@@ -86,8 +86,6 @@ class Approvals:
     async def confirm(self, ctx: RunContext[Any], call: ToolCallPart, args: dict[str, Any]) -> None:
         """Ask again if another capability has changed an approved argument. The tool's own types may convert it."""
         run, tool, id = run_of(ctx), call.tool_name, call.tool_call_id
-        if (guards := guards_of(ctx)) is not None:
-            guards.arguments = _as_json(args)
         if (decided := run.decided.pop((ctx.run_step, id, tool), None)) is None:
             return
         (first, approved), actual = decided, _as_json(args)

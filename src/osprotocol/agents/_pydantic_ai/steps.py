@@ -36,6 +36,7 @@ from pydantic_ai.exceptions import (
 )
 from pydantic_ai.tools import RunContext
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
+from pydantic_core import to_jsonable_python
 
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._calls import BLOCKED, CallRecord
@@ -124,11 +125,17 @@ class Steps(CallableOperationBackend[StepSettings]):
         # Pydantic AI itself stores the usage of a capability's operation.
         changes = ContextChanges(ctx) if ctx is not None and isinstance(operation_id, ToolsetCallToolId) else None
         if ctx is not None and changes is not None:
-            return await _tool_step(ctx, name, call, body, config, changes)
+            arguments = next((part for part in cache_key if isinstance(part, dict)), None)
+            return await _tool_step(ctx, name, call, body, config, changes, arguments)
         return await _step(name, call, body, config, run.deps, changes, content=run.label if ctx is None else None)
 
     async def call_function(
-        self, ctx: RunContext[Any], name: str, body: Callable[[], Awaitable[Any]], settings: StepSettings | None = None
+        self,
+        ctx: RunContext[Any],
+        name: str,
+        body: Callable[[], Awaitable[Any]],
+        settings: StepSettings | None = None,
+        arguments: Any = None,
     ) -> Any:
         """Make a step of a function for which Pydantic AI has no durable operation.
 
@@ -141,7 +148,9 @@ class Steps(CallableOperationBackend[StepSettings]):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         attempt, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
-        stored = await _tool_step(ctx, step, call, attempt.outcome, settings or self._settings(name), changes)
+        stored = await _tool_step(
+            ctx, step, call, attempt.outcome, settings or self._settings(name), changes, arguments
+        )
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
@@ -164,7 +173,6 @@ class ToolGuards(Guards):
 
     Attributes:
         ctx: of the call.
-        arguments: of its next try.
     """
 
     signals = (*_SIGNALS.values(), SkipToolExecution, ToolFailedError, ToolRetryError)
@@ -172,7 +180,6 @@ class ToolGuards(Guards):
     def __init__(self, record: CallRecord, ctx: RunContext[Any], args: dict[str, Any]) -> None:
         super().__init__(record, ctx.tool_name or "", "approved" * ctx.tool_call_approved)
         self.ctx, self._args = ctx, args
-        self.arguments: Any = None
         self._checked: tuple[Any, int] = None, 0
 
     def repeats(self, arguments: Any) -> bool:
@@ -213,12 +220,13 @@ async def _tool_step(
     body: Callable[[], Awaitable[Any]],
     settings: StepSettings,
     changes: ContextChanges,
+    arguments: Any = None,
 ) -> Any:
     """One try of a call."""
     run, guards = run_of(ctx), guards_of(ctx)
     if guards is None:
         return await _step(name, call, body, settings, run.deps, changes)
-    enter = guards.next_key(name, guards.arguments)
+    enter = guards.next_key(name, to_jsonable_python(arguments, serialize_unknown=True, bytes_mode="base64"))
 
     async def keyed() -> Any:
         enter()
@@ -322,7 +330,9 @@ class InSteps(WrapperToolset[Any]):
     ) -> Any:
         if tool.tool_def.durable is False:
             return await self.wrapped.call_tool(name, tool_args, ctx, tool)
-        return await self.steps.call_function(ctx, name, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool))
+        return await self.steps.call_function(
+            ctx, name, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool), None, tool_args
+        )
 
 
 class _Names(JournalOperationNamer):
