@@ -65,7 +65,7 @@ def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 async def test_people_decide_about_the_tools_of_a_session() -> None:
     """While people decide, neither the process nor the files of the session are needed."""
 
-    script = in_turn([pay("ann"), pay("eve")], pay("eve"))
+    script = in_turn([pay("ann"), pay("eve")])
 
     async def decide(request: Request) -> None:
         shutil.rmtree("config", ignore_errors=True)  # as if another machine continued
@@ -95,9 +95,9 @@ async def test_people_decide_about_the_tools_of_a_session() -> None:
     assert "fraud" in text
     assert spending is not None
     assert spending.usd == pytest.approx(usd)
-    assert spending.tokens == 45
+    assert spending.tokens == 30
     assert Path("paid").read_text() == "bob\n"
-    assert len(api.prompts) == 3
+    assert len(api.prompts) == 2
     assert steps.count("claude") == 3
     assert seen.count("ResultMessage") == 3
 
@@ -181,6 +181,16 @@ async def test_a_call_that_is_deferred_in_the_last_turn_ends_the_session():
     text, asked = await outcome(in_turn(pay("ann"), pay("eve")), {"Bash": Ask()}, max_turns=1)
     assert "Reached maximum number of turns (1)" in text
     assert (asked, paid()) == (["ann"], ["ann"])
+
+
+async def test_all_calls_of_the_last_turn_are_made():
+    await outcome(in_turn([pay("ann"), pay("bob")], pay("eve")), {"Bash": Ask()}, max_turns=1)
+    assert paid() == ["ann", "bob"]
+
+
+async def test_a_command_that_only_waits_for_another_is_not_approved_with_it():
+    await outcome(in_turn([pay("ann"), pay("eve")]), lambda _, given: Ask() if "ann" in given["command"] else Allow())
+    assert paid() == ["ann"]
 
 
 async def test_the_limit_in_dollars_counts_for_the_whole_session():

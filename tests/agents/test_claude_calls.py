@@ -12,9 +12,11 @@ from pathlib import Path
 import claude_agent_sdk as sdk
 import pytest
 
-from osprotocol import Context, current_step, testing, workflow
+from osprotocol import ApprovalConfig, Context, current_step, testing, workflow
 from osprotocol.agents import Allow, Ask, Deny
+from osprotocol.agents._claude.calls import STALE
 from osprotocol.agents.claude import run_claude
+from osprotocol.agents.consent import _EXPIRED
 from tests.agents import claude_program
 from tests.agents.suite import call, in_turn
 from tests.agents.suite.apis import API_BY_PATH, Messages
@@ -146,6 +148,15 @@ async def reject(request):
     await request.reject("No.", by="ann")
 
 
+async def edit(request):
+    await request.approve(value={"tool": PAY, "arguments": {"amount": 5}}, by="ann")
+
+
+def in_order(*decisions):
+    left = iter(decisions)
+    return lambda request: next(left)(request)
+
+
 async def turn(*prompts, decide=agree, **more):
     execution = await chat.start(list(prompts), more)
     await execution.attend(decide)
@@ -213,9 +224,13 @@ class Cell:
 
 
 TALK = ["The total is 40 EUR.", pay(1)]
+THREE = [pay(100), pay(200), pay(300)]
 CELLS = {
     "next turn": Cell([pay(100), "Paid.", pay(200)], ("Go.", "Again.")),
     "several calls": Cell([[pay(1), pay(1), pay(100)]]),
+    "several approvals": Cell([THREE], ("Go.", "Thanks.")),
+    "kill in one of several approved calls": Cell([THREE], trouble="pay 200"),
+    "kill before several calls": Cell([[pay(1), pay(100), pay(200)]], trouble="pay 1"),
     "retry in a block": Cell([TALK], cuts=(4,)),
     "retry after a block": Cell([TALK, pay(2)], cuts=(9,)),
     "fallback": Cell([TALK], options={"fallback_model": "claude-haiku-4-5"}, cuts=(4,), trouble="overload"),
@@ -263,6 +278,62 @@ async def test_the_next_turn_knows_of_a_rejection(way):
         await turn("Again.", **({way: True} if way == "continue_conversation" else more))
     assert shop.paid == [200]
     assert shop.told[0].endswith(rejection("No."))
+
+
+@pytest.mark.parametrize("home", ["local", "lost", "store"])
+async def test_each_of_several_calls_has_its_own_decision(home):
+    shop.say(THREE)
+    shop.options = {"session_store": sdk.InMemorySessionStore()} if home == "store" else {}
+    decisions = in_order(edit, reject, agree)
+
+    async def decide(request):
+        if home != "local":
+            shutil.rmtree("config", ignore_errors=True)
+        await decisions(request)
+
+    async with testing.connect(always_park=True):
+        await turn("Thanks.", resume=await (await turn("Go.", decide=decide)).result)
+    assert shop.paid == [5, 300]
+    assert [one.split()[-1] for one in shop.told] == ["5", "No.", "300"]
+    assert [str(one.body).count("ann changed the arguments") for one in shop.api.prompts] == [0, 1, 1]
+
+
+async def test_the_model_hears_nothing_of_the_stops_between_calls():
+    shop.say(THREE)
+    shop.are_parallel, shop.barrier = True, asyncio.Barrier(1)
+    await finish("Go.")
+    assert [one.results for one in shop.api.prompts[1:]] == [["paid 100", "paid 200", "paid 300"]]
+    assert "comes first" not in str(shop.api.prompts[-1].body)
+
+
+async def test_the_turn_after_a_stop_between_approvals_makes_no_call():
+    shop.say(THREE)
+    async with testing.connect(always_park=True):
+        first = await chat.start(["Go."], {})
+        await first.attend(in_order(agree, lambda _: first.cancel()))
+        shop.policy = None
+        await (await turn("Thanks.", continue_conversation=True)).result
+    assert (shop.paid, shop.told) == ([100], ["paid 100", STALE, STALE])
+
+
+async def test_a_turn_between_approvals_leaves_the_calls_to_their_run():
+    shop.say(THREE)
+
+    async def after_a_turn(request):
+        await (await turn("Hello?", continue_conversation=True)).result
+        await agree(request)
+
+    async with testing.connect(always_park=True):
+        await turn("Go.", decide=in_order(agree, after_a_turn, agree))
+    assert (shop.paid, shop.told) == ([100, 200, 300], ["paid 100", "paid 200", "paid 300"])
+
+
+async def test_the_next_turn_knows_of_expired_requests():
+    shop.say(THREE[:2])
+    shop.policy = {PAY: Ask(ApprovalConfig(timeout_ms=1))}
+    async with testing.connect(always_park=True):
+        await (await chat.start(["Go.", "Thanks."], {})).result
+    assert (shop.paid, [_EXPIRED in one for one in shop.told]) == ([], [True, True])
 
 
 async def test_a_machine_with_stale_files_does_not_repeat_a_call():
@@ -388,7 +459,23 @@ async def test_a_command_does_not_overtake_a_cd_that_waits():
     make_project()
     shop.say([bash("cd build && rm notes"), bash("touch new")])
     await finish("Go.")
-    assert not Path("new").exists()
+    assert (Path("new").exists(), Path("build/new").exists()) == (False, True)
+
+
+@pytest.mark.parametrize("trouble", [None, "pay 100"])
+async def test_an_approved_command_follows_the_approved_cd_of_its_response(trouble):
+    make_project()
+    shop.say([bash("cd build"), pay(100), pay(1), bash("rm notes")])
+    shop.policy, shop.trouble = lambda _, given: Allow() if given == {"amount": 1} else Ask(), trouble
+    await finish("Go.")
+    assert (Path("notes").exists(), Path("build/notes").exists()) == (True, False)
+
+
+async def test_people_are_asked_beside_an_approved_background_command():
+    make_project()
+    shop.say([bash("rm notes; tail -f /dev/null", run_in_background=True), pay(100)])
+    await finish("Go.")
+    assert shop.paid == [100]
 
 
 async def test_people_are_asked_beside_a_background_command():

@@ -90,7 +90,7 @@ async def run_claude(
             )
         past.append(part)
         earlier.append(part)
-        if part.has_failed:
+        if part.has_failed or part.has_more:
             turn.decision, told = None, {"prompt": CONTINUE}
             continue
         held = part.result.deferred_tool_use

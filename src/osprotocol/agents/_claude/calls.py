@@ -21,9 +21,6 @@ STALE = (
     "This call belongs to an earlier turn, and its outcome is unknown here: it may have run, or have been rejected. "
     "Do not make it again unless the user asks for it."
 )
-LEFT_OUT = "Claude left out a call of {} among others, and told its model to make it again"
-_INTERRUPTED = "This call was interrupted, and its outcome is unknown. Make the same call again to finish it."
-_NOT_BEGUN = "The session was interrupted before this call began. Make it again."
 _RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
 RESPONSE_S, _SUBAGENT_S, _FIRST_ENTRY_S = 600, 60, 10
 """How long a call waits for its entry in the transcript. Claude may be receiving the rest of the response."""
@@ -35,6 +32,7 @@ class Calls:
 
     Attributes:
         resumed: the call that Claude makes before it asks its model.
+        queued: the other open calls. Claude resumes only one, so each gets a process of its own.
         checked: those that Claude has asked about.
         directory: of Claude's shell, relative to `root`.
     """
@@ -51,6 +49,7 @@ class Calls:
         self._cut_off: list[Call] = []
         self.root, self.directory = os.path.realpath(options.cwd or "."), "."
         self.resumed: Call | None = None
+        self.queued: list[Call] = []
         self.checked: list[Call] = []
 
     def close_earlier_turn(self) -> None:
@@ -68,25 +67,20 @@ class Calls:
                 self._answer(call)
 
     def recover(self) -> None:
-        """Leave one open call, since Claude resumes no more. The model is told to repeat the others."""
+        """Find the open calls, and let Claude resume the first."""
         self.write_results()
-        transcript, left = self._transcript, self._open()
-        self.resumed = resumed = min(left, key=lambda one: one.record.key is None, default=None)
-        for call in left:
-            if call is not resumed:
-                self._answer(call, _INTERRUPTED if call.record.key else _NOT_BEGUN)
-                warn(LEFT_OUT.format(call.tool), in_steps=True)
-        if resumed is not None and not resumed.is_deferred:
-            note = {"toolUseID": resumed.id, "toolName": resumed.tool, "toolInput": resumed.arguments}
-            hook = {"type": "hook_deferred_tool", "hookName": "settings", "hookEvent": "PreToolUse"}
-            transcript.write(type="attachment", attachment=hook | note | {"permissionMode": "default"})
-        unended = {name for name, entries in transcript.added.items() if name and not _has_answered(entries)}
+        transcript = self._transcript
+        if left := self._open():
+            self.resumed, *self.queued = left
+            transcript.defer(left[0])
+        files = transcript.files if left and left[0].record.key else transcript.added  # begun in an earlier step
+        unended = {name for name, entries in files.items() if name and not _has_answered(entries)}
         for call in transcript.calls:
             fields = call.record.fields
-            if "key" in fields and call is not resumed and (call.file in unended or "result" not in fields):
+            if "key" in fields and call not in left and (call.file in unended or "result" not in fields):
                 self._cut_off += [] if fields.get("repeated") else [call]
-        for call in (*transcript.calls, *filter(None, [resumed])) if transcript.added else ():
-            self.directory = call.record.fields.get("directory", self.directory)
+            if transcript.added and call not in self.queued:
+                self.directory = fields.get("directory", self.directory)
 
     def _open(self) -> list[Call]:
         return [one for one in self._transcript.calls if one.is_open and not one.file]
@@ -151,7 +145,7 @@ class Calls:
 
     async def commit(self, call: Call, asked: Any, **fields: Any) -> None:
         """Store fields, with the directory that a hook reports. Claude waits for that hook."""
-        if not call.file:
+        if not (call.file or any(one.is_waiting for one in self.checked if one is not call)):  # that one may change it
             self.directory = fields["directory"] = os.path.relpath(asked["cwd"], self.root)  # noqa: ASYNC240 - no I/O
         await self._changes.store()
         await asyncio.wrap_future(call.record.commit(**fields))
@@ -171,9 +165,15 @@ class Calls:
     async def after_batch(self, asked: Any, id: str | None, context: Any) -> Any:
         """Commit the results as the model receives them, before it does."""
         for one in {one["tool_use_id"]: one for one in asked["tool_calls"]}.values():
-            if (call := self.running(one["tool_use_id"], asked.get("agent_id", ""))) and "tool_response" in one:
+            call = self.running(one["tool_use_id"], asked.get("agent_id", ""))
+            if call and "tool_response" in one and not call.is_put_off(call.id, one["tool_response"]):
                 await self.commit(call, asked, result=one["tool_response"])
         return {}
+
+    def puts_off(self, message: Message) -> bool:
+        """Whether a message only tells the model to repeat a call that will be resumed instead."""
+        results = [one for one in getattr(message, "content", ()) if isinstance(one, ToolResultBlock)]
+        return any(call.is_put_off(one.tool_use_id, one.content) for one in results for call in self._unanswered)
 
     async def note(self, message: Message) -> None:
         """Store the results in a message. A resumed call is in no batch, and a batch may take long to end."""

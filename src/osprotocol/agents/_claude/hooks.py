@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -18,7 +17,6 @@ from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 _OUTPUT_TOOL = "StructuredOutput"
 """How Claude hands over the result for `output_format`. It has no effect, so only a rule that names it counts."""
 _MODES_THAT_PROMPT = ("default", "acceptEdits")
-_CHANGES_DIRECTORY = re.compile(r"\b(cd|pushd|popd)\b")
 
 
 class Hooks:
@@ -27,7 +25,6 @@ class Hooks:
     Attributes:
         decision: what people said about the resumed call.
         earlier_answers: what the user's hooks said about it, by their place in the options.
-        deferred: the calls that the policy has deferred.
         denial: the reason for which no call is allowed now.
         failure: ends the session.
     """
@@ -38,7 +35,6 @@ class Hooks:
         self._asked: set[str] = set()
         self.decision: Outcome | None = None
         self.earlier_answers: dict[str, Any] = {}
-        self.deferred: list[Call] = []
         self.denial: str | None = None
         self.failure: Exception | None = None
         self.is_prompted = False
@@ -63,8 +59,9 @@ class Hooks:
         return hooks
 
     async def _prompted(self, asked: Any, id: str | None, context: Any) -> Any:
+        """Claude prompts itself after a resumed call. Its model must wait for the results of the others."""
         self.is_prompted = True
-        return {}
+        return {"decision": "block", "reason": "Another call comes first."} if self._calls.queued else {}
 
     async def _once(self, place: str, hook: HookCallback, asked: Any, id: str | None, context: Any) -> Any:
         """Claude asks a hook of the user's again when it resumes a call. The hook hears only of changed arguments."""
@@ -94,7 +91,8 @@ class Hooks:
             if kind not in ("deny", "defer"):
                 self._calls.give_key(call)
             hooks = call.record.fields.get("hooks", {}) | self._answers_by_id.pop(id, {})
-            await self._calls.commit(call, asked, answer=answer, hooks=hooks)
+            shown = {"input": asked["tool_input"]} if kind == "defer" else {}  # Claude normalizes what the model gave
+            await self._calls.commit(call, asked, answer=answer, hooks=hooks, **shown)
         except Exception as error:  # noqa: BLE001 - Claude would go on without the policy
             self.failure = error
             return _answer("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
@@ -102,7 +100,8 @@ class Hooks:
 
     def _verdict(self, call: Call, asked: Any) -> dict[str, Any]:
         tool, fields = asked["tool_name"], call.record.fields
-        if any(one.id == call.id for one in self.unasked()):
+        waiting = [one for one in self.unasked() if one is not call]
+        if any(one.id == call.id for one in waiting):
             raise RuntimeError(f"Claude cannot wait for the approval of call {call.id}, because {tool} has that id too")
         if "result" in fields:  # a subagent has begun again
             return _answer("deny", permissionDecisionReason=f"This call was made before. Result: {fields['result']}")
@@ -114,11 +113,9 @@ class Hooks:
             return dict(fields["answer"])
         if self._policy is None or (tool == _OUTPUT_TOOL and (callable(self._policy) or tool not in self._policy)):
             return {}
-        commands = [one.arguments["command"] for one in self.unasked() if one.tool == tool == "Bash" and not call.file]
         match rule_for(self._policy, tool, asked["tool_input"]):
-            case Allow() if any(map(_CHANGES_DIRECTORY.search, commands)):
-                reason = "An earlier command waits for approval. This call did not run. Make it again after that one."
-                return _answer("deny", permissionDecisionReason=reason)
+            case Allow() if waiting and tool == "Bash" and not call.file:  # commands share a working directory
+                return _answer("defer")
             case Allow():
                 return _answer("allow") if names(self._policy, tool, asked["tool_input"]) else {}
             case Deny(reason):
@@ -129,12 +126,11 @@ class Hooks:
                 )
                 return _answer("deny", permissionDecisionReason=reason)
             case Ask():
-                self.deferred.append(call)
                 return _answer("defer")
 
     def unasked(self) -> list[Call]:
         """The deferred calls about which Claude has told its model nothing."""
-        return [one for one in self.deferred if one.is_open and "result" not in one.record.fields]
+        return [one for one in self._calls.checked if one.is_waiting]
 
     def _decided_answer(self, asked: Any, decision: Outcome) -> dict[str, Any]:
         if not decision.allowed:
@@ -145,7 +141,7 @@ class Hooks:
             changed = {"updatedInput": decision.arguments, "additionalContext": notice}
         # The approval stands in for Claude's question to a person, but not for a mode or a function that decides.
         has_judge = self._given.can_use_tool is not None or self._given.permission_prompt_tool_name is not None
-        would_prompt = not has_judge and asked.get("permission_mode") in _MODES_THAT_PROMPT
+        would_prompt = decision.was_asked and not has_judge and asked.get("permission_mode") in _MODES_THAT_PROMPT
         if would_prompt or names(self._policy or {}, asked["tool_name"], asked["tool_input"]):
             return _answer("allow", **changed)
         return {"hookSpecificOutput": {"hookEventName": "PreToolUse", **changed}}

@@ -25,7 +25,7 @@ from claude_agent_sdk.types import DeferredToolUse
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._claude.calls import LEFT_OUT, Calls, with_call_ids
+from osprotocol.agents._claude.calls import Calls, with_call_ids
 from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._claude.hooks import Hooks
 from osprotocol.agents._claude.sending import Sender
@@ -60,6 +60,7 @@ class Part:
         call: the response and the place of the deferred call.
         directory: of Claude's shell, relative to `cwd`; None in the records of releases.
         owes_prompt: Claude has not come to the prompt, because it first finishes a turn that the user had deferred.
+        has_more: the next step resumes another call that an interruption has left open.
     """
 
     result: ResultMessage
@@ -72,6 +73,7 @@ class Part:
     call: list[Any] | None = None
     directory: str | None = None
     owes_prompt: bool = False
+    has_more: bool = False
 
 
 class Parts(StepCodec[Part]):
@@ -247,7 +249,7 @@ class _Session:
         if self._given.max_turns:
             turns = sum(part.result.num_turns if part.turns is None else part.turns for part in self._past)
             turns += self._turns.count
-            if turns >= self._given.max_turns:  # Claude asks its model once more, whatever its limit is
+            if turns >= self._given.max_turns and not self._calls.queued:  # Claude asks its model once more anyway
                 self._is_last_turn, self._hooks.denial = True, "No turns are left."
             left["max_turns"] = max(self._given.max_turns - turns, 1)
         if self._given.max_budget_usd is not None:
@@ -276,15 +278,16 @@ class _Session:
             raise RuntimeError("the session ended without a result")
         if self._is_last_turn:
             raise session_error(added_up([*earlier, out_of_turns(results[-1])]), self._given)
-        part, call = self._part(results[-1]), self._held()
+        part, call = self._part(results[-1]), self._held(results[-1])
         held = part.result.deferred_tool_use
-        for other in (one for one in hooks.deferred if one is not call):
-            if other in hooks.unasked():
-                raise RuntimeError(f"Claude did not stop for the approval of {other.tool}, so the call has not run")
-            if "deferred" in str(other.record.fields.get("result")):
-                warn(LEFT_OUT.format(other.tool), in_steps=True)
+        if call is None and (unasked := hooks.unasked()):
+            raise RuntimeError(f"Claude did not stop for the approval of {unasked[0].tool}, so the call has not run")
         if hooks.decision is not None and self._calls.resumed not in self._calls.checked:
             raise RuntimeError("Claude did not resume the call that people have decided, so it has not run")
+        if held is None and self._calls.queued:
+            if self._calls.resumed and self._calls.resumed.is_open:
+                raise RuntimeError(f"Claude did not resume its call of {self._calls.resumed.tool}")
+            return replace(part, has_more=True, owes_prompt=self._has_prompt)
         if held is None:
             return part
         if self._is_new and not (self._transcript.added or self._given.enable_file_checkpointing):
@@ -293,16 +296,19 @@ class _Session:
         if call is None:
             self._transcript.write(type=FOR_CALLER, id=held.id)
             return replace(part, is_for_people=False)
+        self._transcript.defer(call)
         part.call, part.owes_prompt = [call.response, call.place], self._owes_prompt()
-        return replace(part, hook_answers=call.record.fields["hooks"], directory=call.record.fields["directory"])
+        return replace(part, hook_answers=call.record.fields["hooks"])
 
     def _part(self, result: ResultMessage) -> Part:
         return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)
 
-    def _held(self) -> Call | None:
-        """The call for which Claude has stopped, if people must decide about it."""
-        held = self._results[-1].deferred_tool_use
-        return next((one for one in self._hooks.unasked() if held and one.id == held.id), None)
+    def _held(self, result: ResultMessage) -> Call | None:
+        """The first of the calls for which Claude has stopped, if the policy has deferred it."""
+        held, unasked = result.deferred_tool_use, self._hooks.unasked()
+        if held and any(one.id == held.id for one in unasked):
+            return next(one for one in (*self._transcript.calls, *unasked) if one in unasked)
+        return next((one for one in self._calls.queued[:1] if one.is_waiting and (not held or held.id == one.id)), None)
 
     def _owes_prompt(self) -> bool:
         return self._has_prompt and self._calls.resumed is not None and len(self._results) == 1
@@ -311,7 +317,8 @@ class _Session:
         """Read the messages. Only a cancel makes `query` stop its process before it returns."""
         hooks, transcript, tasks = self._hooks, self._transcript, set[str]()
         is_in_turn = self._calls.resumed or self._is_before_request
-        prompt = self._turn.prompt if self._has_prompt else _nothing() if is_in_turn else CONTINUE
+        is_due = self._has_prompt and not self._calls.queued
+        prompt = self._turn.prompt if is_due else _nothing() if is_in_turn else CONTINUE
         try:
             async with asyncio.timeout(None) as stop:
                 async for message in query(prompt=prompt, options=self._options()):
@@ -320,7 +327,7 @@ class _Session:
                         (tasks.add if kind == "task_started" else tasks.discard)(data["task_id"])
                     hooks.is_prompted |= kind == "init"
                     try:
-                        if not transcript.is_closed:
+                        if not (transcript.is_closed or self._calls.puts_off(message)):
                             await self._note(message)
                     except Exception as error:  # noqa: BLE001 - raised when the process has ended
                         hooks.failure, transcript.is_closed = error, True
@@ -335,8 +342,11 @@ class _Session:
         self._turns.note(message)
         self._sender.note(message)
         if isinstance(message, ResultMessage):
+            if (call := self._held(message)) and not message.is_error:
+                held = DeferredToolUse(call.id, call.tool, call.record.fields["input"])
+                message = replace(message, deferred_tool_use=held, stop_reason="tool_deferred", result="")
             self._results.append(self._turns.with_recovered(message))
-            self._transcript.is_closed = self._held() is not None  # the end of a background task would begin a turn
+            self._transcript.is_closed = bool(call or self._calls.queued)  # a background task's end would begin a turn
         is_wanted = self._given.include_partial_messages or not isinstance(message, StreamEvent)
         if is_wanted and self._turn.on_message and inspect.isawaitable(waiting := self._turn.on_message(message)):
             await waiting

@@ -12,7 +12,7 @@ import os
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import takewhile
+from itertools import product, takewhile
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,7 @@ Entries = dict[str, list[Any]]
 """Lines of the files of a session. The main file is the empty name, the others are those of subagents."""
 FOR_CALLER = "osprotocol-deferred-for-caller"
 """The type of an entry which says that a hook of the user's has deferred a call, so that a later turn may make it."""
+_SHARED = ("sessionId", "timestamp", "cwd", "version", "isSidechain")
 
 
 @dataclass(eq=False)
@@ -45,6 +46,22 @@ class Call:
     def record(self) -> CallRecord:
         """Its record."""
         return CallRecord.in_step(self.response, self.place, "", None)
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the policy has deferred it, and nothing has answered it since."""
+        answer = self.record.fields.get("answer", {}).get("hookSpecificOutput", {})
+        return self.is_open and answer.get("permissionDecision") == "defer" and "result" not in self.record.fields
+
+    def is_put_off(self, id: str, result: object) -> bool:
+        """Whether a result only tells the model to repeat this call, since Claude defers one call of a response."""
+        return id == self.id and "hook deferred this call" in str(result) and self.is_waiting
+
+    def deferral(self) -> dict[str, Any]:
+        """The fields of the entry which says that it is deferred."""
+        note = {"toolUseID": self.id, "toolName": self.tool, "toolInput": self.arguments, "permissionMode": "default"}
+        hook = {"type": "hook_deferred_tool", "hookName": "settings", "hookEvent": "PreToolUse"}
+        return {"type": "attachment", "attachment": hook | note}
 
 
 def blocks_of(entry: Any, *kinds: str) -> list[Any]:
@@ -148,9 +165,23 @@ class Transcript(SessionStore):
     def write(self, *, is_ours: bool = True, **fields: Any) -> None:
         """Add an entry to the main file. One that is not ours completes an earlier turn."""
         last = next((one for one in reversed(self.files[""]) if "uuid" in one), {"uuid": None})
-        same = {name: last.get(name) for name in ("sessionId", "timestamp", "cwd", "version", "isSidechain")}
+        same = {name: last.get(name) for name in _SHARED}
         chained = same | {"parentUuid": last["uuid"], "uuid": random_uuid()}
         (self._add if is_ours else self._index)("", [fields if fields["type"] == FOR_CALLER else chained | fields])
+
+    def defer(self, call: Call) -> None:
+        """Make a call the one that Claude resumes, which is the last that was deferred."""
+        notes = [one.get("attachment", {}) for one in self.files[""]]
+        ids = [one["toolUseID"] for one in notes if one.get("type") == "hook_deferred_tool"]
+        if not call.is_deferred or ids[-1] != call.id:
+            self.write(**call.deferral())
+
+    def _corrected(self, entry: Any) -> Any:
+        """An entry of Claude's, or a deferral in its place if it puts a call off."""
+        for block, call in product(blocks_of(entry, "tool_result"), self.calls):
+            if call.is_put_off(block["tool_use_id"], block.get("content")):
+                return {name: entry.get(name) for name in ("uuid", "parentUuid", *_SHARED)} | call.deferral()
+        return entry
 
     async def save(self, *, may_replace: bool = True) -> None:
         """Bring the home up to date. A local file that has taken another course is kept beside the new one."""
@@ -210,7 +241,7 @@ class Transcript(SessionStore):
         if key["session_id"] != self.session:  # a new session or a fork, which Claude writes from its beginning
             self.session, self.files = key["session_id"], {"": []}
             self.calls, self.added, self._unstored = [], {}, {}
-        kept = [one for one in entries if not self.is_closed or one["type"] == "cost-state"]
+        kept = [self._corrected(one) for one in entries if not self.is_closed or one["type"] == "cost-state"]
         if entries is not self._batch:  # the SDK repeats a batch if the user's store fails
             self._batch = entries
             self._add(key.get("subpath") or "", kept)
