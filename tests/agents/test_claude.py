@@ -193,6 +193,13 @@ async def test_a_command_that_only_waits_for_another_is_not_approved_with_it():
     assert paid() == ["ann"]
 
 
+@pytest.mark.parametrize("checkpoints", [False, True])
+async def test_the_call_after_one_that_fails_is_asked_for(checkpoints):
+    script = in_turn([call("Bash", command="exit 3"), pay("ann")])
+    _, asked = await outcome(script, {"Bash": Ask()}, enable_file_checkpointing=checkpoints)
+    assert (asked, paid()) == (["3", "ann"], ["ann"])
+
+
 async def test_the_limit_in_dollars_counts_for_the_whole_session():
     """An answer costs $0.000105."""
     script = in_turn(pay("ann"), pay("bob"), pay("eve"))

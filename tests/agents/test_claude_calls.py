@@ -8,6 +8,7 @@ from collections import Counter
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import claude_agent_sdk as sdk
 import pytest
@@ -383,6 +384,38 @@ async def test_a_call_that_a_hook_has_deferred_is_for_the_next_turn():
     shop.options = hooks("PreToolUse", lambda _: {"permissionDecision": next(answers)})
     await finish("Go.", "Continue.")
     assert shop.paid == [1]
+
+
+async def test_a_run_fails_if_a_hook_defers_a_call_before_one_that_needs_approval():
+    shop.say([pay(1), pay(100)])
+    shop.options = hooks(
+        "PreToolUse", lambda one: {"permissionDecision": "defer"} if one["tool_input"]["amount"] == 1 else {}
+    )
+    with pytest.raises(Exception, match="did not stop for the approval"):
+        await finish("Go.")
+
+
+async def test_a_guard_checks_each_of_several_waiting_calls_once():
+    shop.say([pay(2), pay(1), pay(3)])
+    shop.options, shop.policy = GUARD, {PAY: Ask()}
+    await finish("Go.")
+    assert (shop.paid, shop.guarded) == ([2, 3], {1: 1, 2: 1, 3: 1})
+
+
+async def test_calls_that_are_killed_side_by_side_keep_their_keys():
+    shop.say([pay(1), pay(2)])
+    shop.are_parallel, shop.trouble, keys = True, "both", []
+
+    async def wait():
+        keys.append(current_step().idempotency_key)
+        if len(keys) == 2:
+            shop.is_troubled.set()
+        if len(keys) <= 2:
+            await asyncio.Event().wait()
+
+    shop.barrier = SimpleNamespace(wait=wait)
+    await finish("Go.", after_kill=lambda: setattr(shop, "policy", {"*": Deny("Closed.")}))
+    assert sorted(key for _, key in shop.payments) == sorted(keys[:2])
 
 
 async def test_a_retry_does_not_repeat_an_allowed_call():
