@@ -164,7 +164,7 @@ class _Session:
             none = ResultMessage("error_during_execution", 0, 0, True, 0, transcript.session)
             part = replace(self._part([none, *self._results][-1]), has_failed=True)
         finally:
-            if transcript.added and (transcript.is_copy or (part and part.result.deferred_tool_use)):
+            if transcript.added and (transcript.is_copy or (part is not None and part.result.deferred_tool_use)):
                 self._calls.write_results()
                 await transcript.save(may_replace=part is not None)  # else, another worker may have the session
         return part
@@ -319,8 +319,9 @@ class _Session:
         is_in_turn = self._calls.resumed or self._is_before_request
         is_due = self._has_prompt and not self._calls.queued
         prompt = self._turn.prompt if is_due else _nothing() if is_in_turn else CONTINUE
+        stop = asyncio.timeout(None)
         try:
-            async with asyncio.timeout(None) as stop:
+            async with stop:
                 async for message in query(prompt=prompt, options=self._options()):
                     kind, data = (message.subtype, message.data) if isinstance(message, SystemMessage) else ("", {})
                     if kind in ("task_started", "task_notification"):

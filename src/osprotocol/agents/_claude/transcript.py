@@ -206,7 +206,7 @@ class Transcript(SessionStore):
         if not self.session.replace("-", "").isalnum():  # Claude also resumes by a title or a path
             return []
         stored = None if self._store is None else await self._store.load(self._key())
-        return list(stored or await asyncio.to_thread(self._read))
+        return list(stored) if stored else await asyncio.to_thread(self._read)
 
     def _key(self, key: Any = None) -> Any:
         return {"session_id": self.session, **(key or {}), "project_key": self._project}
