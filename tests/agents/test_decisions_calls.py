@@ -11,11 +11,11 @@ import pytest
 
 from osprotocol import testing, workflow
 from tests.agents.calls_program import ADAPTERS, SECRET, Shop
-from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import Broken, Failure, call
-from tests.agents.test_decisions import question_of
+from tests.agents.test_decisions import provider, question_of
 from tests.conformance.scenarios.stream import read
 
+__all__ = ["provider"]
 pytestmark = pytest.mark.agents
 
 WITH_HOOKS = ("pydantic-ai", "langchain", "langgraph")
@@ -99,14 +99,6 @@ def joined(pieces):
     for one in pieces:
         view.append(view.pop() + one if view and isinstance(one, str) and isinstance(view[-1], str) else one)
     return view
-
-
-@pytest.fixture(scope="module")
-def provider():
-    with Provider() as provider, pytest.MonkeyPatch.context() as patch:
-        for name, value in provider.environment.items():
-            patch.setenv(name, value)
-        yield provider
 
 
 @dataclass

@@ -280,6 +280,9 @@ class _Session:
             raise session_error(added_up([*earlier, out_of_turns(results[-1])]), self._given)
         part, call = self._part(results[-1]), self._held(results[-1])
         held = part.result.deferred_tool_use
+        for one in self._calls.checked:
+            if one.is_held and not (one.is_waiting or one.record.fields["hooks"]):
+                warn(f"Claude has refused a call of {one.tool} itself, so nobody was asked about it", in_steps=True)
         if call is None and (unasked := hooks.unasked()):
             raise RuntimeError(f"Claude did not stop for the approval of {unasked[0].tool}, so the call has not run")
         if hooks.decision is not None and self._calls.resumed not in self._calls.checked:

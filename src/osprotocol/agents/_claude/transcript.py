@@ -48,10 +48,15 @@ class Call:
         return CallRecord.in_step(self.response, self.place, "", None)
 
     @property
-    def is_waiting(self) -> bool:
-        """Whether the policy has deferred it, and nothing has answered it since."""
+    def is_held(self) -> bool:
+        """Whether the policy has deferred it."""
         answer = self.record.fields.get("answer", {}).get("hookSpecificOutput", {})
-        return self.is_open and answer.get("permissionDecision") == "defer" and "result" not in self.record.fields
+        return bool(answer.get("permissionDecision") == "defer")
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether it is held, and nothing has answered it since."""
+        return self.is_open and self.is_held and "result" not in self.record.fields
 
     def is_put_off(self, id: str, result: object) -> bool:
         """Whether a result only tells the model to repeat this call, since Claude defers one call of a response."""
