@@ -103,16 +103,19 @@ class LossyProxy:
 
     async def _pass_on(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         back_reader, back_writer = await asyncio.open_connection("127.0.0.1", self.to)
+        is_post = False
 
         async def forward() -> None:
+            nonlocal is_post
             while data := await reader.read(65_536):
                 if data.split(b" ", 1)[0] in (b"GET", b"POST", b"DELETE"):
                     self.requests.append(data.split(b"\r\n", 1)[0].decode())
+                    is_post = data.startswith(b"POST")
                 back_writer.write(data)
 
         async def back() -> None:
             while data := await back_reader.read(65_536):
-                if self.lose and self.requests[-1].startswith("POST"):
+                if self.lose and is_post:
                     self.lose -= 1
                     return
                 writer.write(data)
