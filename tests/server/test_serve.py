@@ -174,7 +174,7 @@ async def say(number: int) -> int:
     return number
 
 @workflow(keep_stream=True)
-async def talk(ctx: Context, number: int) -> int:
+async def talk_to_readers(ctx: Context, number: int) -> int:
     await ctx.wait_for_approval("Begin?")
     return await ctx.step(say, number)
 """
@@ -190,7 +190,7 @@ async def test_one_client_with_one_token_serves_200_readers(tmp_path: Path) -> N
     all_open = asyncio.Barrier(200)
 
     async def follow(number: int) -> list[object]:
-        execution = await client.workflow("talk").start(number=number)
+        execution = await client.workflow("talk_to_readers").start(number=number)
         result, stream = asyncio.create_task(execution.result()), execution.stream()
         asked = await anext(stream)
         await all_open.wait()

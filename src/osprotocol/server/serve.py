@@ -137,7 +137,7 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         mine = f"{socket.gethostname()}:{settings.port}"
         settings = replace(settings, allow_hosts=(*settings.allow_hosts, mine))
     app = create_app(client, services, settings)
-    connections = Connections(max_connections(settings.streams))
+    connections = Connections(max_connections(settings.streams - ServerSettings().streams))
     config = uvicorn.Config(
         app,
         http=cast("type[asyncio.Protocol]", connections.protocol),

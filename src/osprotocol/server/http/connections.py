@@ -234,10 +234,10 @@ class Connection(H11Protocol):
         return self.conn.their_state not in (h11.IDLE, h11.SEND_BODY, h11.ERROR) and not self.transport.is_closing()
 
 
-def max_connections(streams: int = 0) -> int:
+def max_connections(extra_streams: int = 0) -> int:
     """Return how many connections the process can hold while leaving descriptors for its files."""
     descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = max(CONNECTIONS, 2 * streams)  # live streams must leave room for requests
+    wanted = CONNECTIONS + max(extra_streams, 0)  # live streams beyond the default take no room from requests
     return wanted if descriptors < 0 else min(wanted, descriptors // 2)
 
 
