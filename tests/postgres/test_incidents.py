@@ -32,11 +32,12 @@ async def test_pages_do_not_read_history(server, monkeypatch, runs):
     """Counted in rows of tables and indexes."""
     reads, schema, query = [], new_schema(), PostgresReader._query
 
-    def explained(self, name, arguments):
-        if "FROM runs" in (sql := QUERIES.get(name, name)) or "step.completed" in sql:
-            [(plans,)] = query(self, f"EXPLAIN (ANALYZE, TIMING OFF, FORMAT JSON) {sql}", arguments)
-            reads.append(rows_read((plans if isinstance(plans, list) else json.loads(plans))[0]["Plan"]))
-        return query(self, name, arguments)
+    def explained(self, needs):
+        for name, arguments in needs:
+            if "FROM runs" in (sql := QUERIES.get(name, name)) or "step.completed" in sql:
+                [[(plans,)]] = query(self, [(f"EXPLAIN (ANALYZE, TIMING OFF, FORMAT JSON) {sql}", arguments)])
+                reads.append(rows_read((plans if isinstance(plans, list) else json.loads(plans))[0]["Plan"]))
+        return query(self, needs)
 
     def execute(sql):
         with psycopg.connect(server.url) as owner:

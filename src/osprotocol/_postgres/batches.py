@@ -4,26 +4,49 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import Any
 
 from osprotocol._postgres.arrays import numbers, texts
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import QUERIES
-from osprotocol._store.reader import Reader
+from osprotocol._store.reader import Need
 
 
 def rows_for_each(
-    connection: Connection | Reader, query: str, arguments: Sequence[tuple[Any, ...]]
+    connection: Connection, query: str, arguments: Sequence[tuple[Any, ...]]
 ) -> list[list[tuple[Any, ...]]]:
-    """The rows of a query for each set of arguments, which are integers, texts and None."""
-    columns = list(zip(*arguments, strict=True))
-    arrays = [numbers(one) if any(isinstance(value, int) for value in one) else texts(one) for one in columns]
-    found: list[list[tuple[Any, ...]]] = [[] for _ in arguments]
-    for ordinal, *values in connection.rows(_for_each(query, len(columns)), arrays):
-        found[ordinal - 1].append(tuple(values))
+    """The rows of a query for each set of arguments."""
+    found = rows_by_need(connection.rows_of_all, [(query, one) for one in arguments])
+    return [found[query, one] for one in arguments]
+
+
+def rows_by_need(
+    send: Callable[[list[Need]], list[list[tuple[Any, ...]]]], needs: Iterable[Need]
+) -> dict[Need, list[tuple[Any, ...]]]:
+    """The rows of any queries, from one call of `send`. Needs of the same named query share a statement."""
+    found: dict[Need, list[tuple[Any, ...]]] = {need: [] for need in needs}
+    groups: dict[object, list[Need]] = {}
+    for need in found:
+        query, arguments = need
+        fits = all(isinstance(one, str | None) or (isinstance(one, int) and abs(one) < 2**63) for one in arguments)
+        groups.setdefault(query if fits and query in QUERIES else need, []).append(need)
+    for group, rows in zip(groups.values(), send(list(map(_statement, groups.values()))), strict=True):
+        if len(group) == 1:
+            found[group[0]] = rows
+        else:
+            for row in rows:
+                found[group[row[0] - 1]].append(row[1:])
     return found
+
+
+def _statement(group: list[Need]) -> Need:
+    if len(group) == 1:
+        return group[0]
+    columns = list(zip(*(arguments for _, arguments in group), strict=True))
+    arrays = (numbers(one) if any(isinstance(value, int) for value in one) else texts(one) for one in columns)
+    return _for_each(group[0][0], len(columns)), tuple(arrays)
 
 
 @cache

@@ -269,6 +269,10 @@ class Connection:
         """The rows of a named query, or of SQL made by `pages`."""
         return self.execute_all(Call(self._queries[query], arguments))[0].rows
 
+    def rows_of_all(self, needs: Iterable[tuple[str, Sequence[object]]]) -> list[list[tuple[Any, ...]]]:
+        """The `rows` of several queries, in one round trip."""
+        return [one.rows for one in self.execute_all(*(self.call(query, *arguments) for query, arguments in needs))]
+
     def call(self, query: str, *arguments: object) -> Call:
         """A named query, for `execute_all`."""
         return Call(self._queries[query], arguments)
@@ -298,7 +302,8 @@ class Connection:
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction was begun and has not ended."""
-        return bool(self._unsent) or self.session.pgconn.transaction_status != TransactionStatus.IDLE
+        is_idle = self._pipeline.is_rolling_back or self.session.pgconn.transaction_status == TransactionStatus.IDLE
+        return bool(self._unsent) or not is_idle
 
     def begin(self, settings: dict[str, str] | None = None) -> None:
         """Let what follows be one transaction, if it is not yet. The server is told with its first statement.
@@ -324,6 +329,12 @@ class Connection:
             self._unsent = []
         if self.in_transaction:
             self.execute(how)
+
+    def end_snapshot(self) -> None:
+        """End a transaction that has only read, without waiting for the server."""
+        self._unsent = []
+        if not self.is_lost and self.in_transaction:
+            self._pipeline.roll_back()
 
     @contextlib.contextmanager
     def savepoint(self) -> Iterator[None]:

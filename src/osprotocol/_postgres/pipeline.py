@@ -49,6 +49,7 @@ class Pipeline:
     Attributes:
         prepares: whether a statement that is sent a second time is kept in the session.
         timeout_ms: how long to wait for an answer; None for no limit.
+        is_rolling_back: the answer to `roll_back` is still unread.
     """
 
     def __init__(self, session: psycopg.Connection[Any]) -> None:
@@ -56,7 +57,7 @@ class Pipeline:
         self._converter = Transformer(session)
         self._names: dict[_Form, bytes | None] = {}
         self._prepared = 0
-        self.prepares = False
+        self.prepares = self.is_rolling_back = False
         self.timeout_ms: float | None = None
 
     def exchange(self, statements: Sequence[Dumped]) -> tuple[list[Result], psycopg.Error | None]:
@@ -68,8 +69,11 @@ class Pipeline:
         wire = self._wire
         wire.enter_pipeline_mode()
         try:
+            if not self.prepares:  # a pooler may give our session away in the middle of what follows a rollback
+                self._finish_rollback()
             expected = [answer for statement in statements for answer in self._send(*statement)]
             wire.pipeline_sync()
+            self._finish_rollback()
             answers = self._receive()
             wire.exit_pipeline_mode()
         except BaseException:
@@ -85,6 +89,18 @@ class Pipeline:
         if len(answers) > len(expected):  # the last statement has failed at its commit
             return results[:-1], errors.error_from_result(answers[-1])
         return results, None
+
+    def roll_back(self) -> None:
+        """Send ``ROLLBACK`` now, and leave its answer to the next `exchange`."""
+        self._wire.enter_pipeline_mode()
+        self._wire.send_query_params(b"ROLLBACK", None)
+        self._wire.pipeline_sync()
+        self.is_rolling_back = True
+
+    def _finish_rollback(self) -> None:
+        is_unread, self.is_rolling_back = self.is_rolling_back, False
+        if is_unread and (answer := self._receive()[0]).status != _DONE:
+            raise psycopg.OperationalError(str(errors.error_from_result(answer)))
 
     def dump(self, call: Call) -> Dumped:
         """Convert the arguments of a statement."""

@@ -11,11 +11,11 @@ import psycopg
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._postgres.batches import rows_for_each
+from osprotocol._postgres.batches import rows_by_need
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.watermark import Watermark
-from osprotocol._store.reader import Reader
+from osprotocol._store.reader import Need, Reader, Unfetched
 from osprotocol._store.transaction import run_of_row
 
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
@@ -48,12 +48,12 @@ class PostgresReader(Reader):
         self._watermark = watermark
         self._replication = replication
         self._check = check
-        self._in_snapshot = self._has_read = self._must_confirm = False
+        self._in_snapshot = self._has_read = False
         self._reader: Connection | None = None
         self._as_of: int | None = None
         self._in_use = threading.RLock()
         self.used_at = 0.0
-        self._cache: dict[tuple[str, tuple[object, ...]], list[tuple[Any, ...]]] = {}
+        self._cache: dict[Need, list[tuple[Any, ...]]] = {}
 
     def _connected(self) -> Connection:
         if self._reader is None or self._reader.is_lost:
@@ -71,56 +71,62 @@ class PostgresReader(Reader):
 
     def require_durable(self) -> None:
         assert self._in_snapshot, "the event loop must not wait for a standby"
-        self._must_confirm = True
+        self.must_confirm = True
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query, or of SQL that a list view built."""
+        need = query, tuple(arguments)
+        if need in self._cache or not _can_match(need):
+            return list(self._cache.get(need, ()))
+        if self.is_shared:
+            raise Unfetched() if query in _IN_ORDER else Unfetched(need)
+        return self._send([need])[0]
+
+    def _send(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
+        """Run queries, and run them once more if the connection turns out to have been lost while idle."""
         self._check()
-        values = tuple(arguments)
         with self._in_use, translated(self._shown):
             self.used_at = monotonic_s()
             try:
-                return self._retry_if_lost(lambda: self._query(query, values))
-            except (UnicodeEncodeError, psycopg.DataError):
-                if any(isinstance(one, str) and not _can_be_stored(one) for one in values):
-                    return []  # no row can contain it
-                raise
+                return self._query(needs)
+            except psycopg.OperationalError:
+                if self._has_read or self._reader is None or not self._reader.is_lost:
+                    raise
+                return self._query(needs)
 
-    def _retry_if_lost(self, run_query: Callable[[], list[tuple[Any, ...]]]) -> list[tuple[Any, ...]]:
-        """Run a query, and run it once more if the connection turns out to have been lost while idle."""
-        try:
-            return run_query()
-        except psycopg.OperationalError:
-            if self._has_read or self._reader is None or not self._reader.is_lost:
-                raise
-            return run_query()
-
-    def _query(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
-        if query in _IN_ORDER:
+    def _query(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
+        if any(query in _IN_ORDER for query, _ in needs):
             if self._as_of is None or not self._has_read:
                 # Only a snapshot that is taken after the watermark has all events up to it.
-                self._connected().end("ROLLBACK")
+                self._connected().end_snapshot()
                 self._cache.clear()
                 self._as_of = self._watermark.advance(self._connected())
-            arguments = (*arguments, self._as_of)
-        rows = self._begun().rows(query, arguments)
+            needs = [(query, (*given, self._as_of) if query in _IN_ORDER else given) for query, given in needs]
+        found = self._begun().rows_of_all(needs)
         self._has_read = self._in_snapshot
-        return rows
+        return found
+
+    @property
+    def is_connected(self) -> bool:
+        return self._reader is not None and not self._reader.is_lost
 
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, since PostgreSQL stores no invalid text. Within a snapshot, results are cached."""
-        if not self._in_snapshot:
-            return self.rows(query, arguments)
-        cache_key = query, tuple(arguments)
-        if cache_key not in self._cache:
-            self._cache[cache_key] = self.rows(query, arguments)
-        return self._cache[cache_key]
+        rows = self.rows(query, arguments)
+        if self._in_snapshot:
+            self._cache[query, tuple(arguments)] = rows
+        return rows
+
+    def fetch(self, needs: Iterable[Need]) -> None:
+        if self._in_snapshot and (missing := [one for one in needs if one not in self._cache and _can_match(one)]):
+            if self.is_shared:
+                raise Unfetched(*missing)
+            self._cache |= rows_by_need(self._send, missing)
 
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        missing = [one for one in dict.fromkeys(arguments) if (query, one) not in self._cache]
-        found = rows_for_each(self, query, missing) if missing else []
-        self._cache |= {(query, one): rows for one, rows in zip(missing, found, strict=True)}
-        return [row for rows in found for row in rows]
+        needs = [(query, one) for one in dict.fromkeys(arguments)]
+        self.fetch(needs)
+        return [row for need in needs for row in self._cache.get(need, ())]
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
         """Stream the rows of a named query, however many there are; only in `snapshot`."""
@@ -133,15 +139,15 @@ class PostgresReader(Reader):
         """Run the queries in the block against one snapshot. The first of `_IN_ORDER` moves on to a newer one."""
         self._check()
         with self._in_use, translated(self._shown):
-            self._in_snapshot, self._must_confirm, self._as_of = True, False, None
+            self._in_snapshot, self.must_confirm, self.is_shared, self._as_of = True, False, False, None
             try:
                 yield
             finally:
                 self._in_snapshot, self._has_read, self.used_at = False, False, monotonic_s()
                 self._cache.clear()
-                if self._reader is not None and not self._reader.is_lost:
-                    self._reader.end("ROLLBACK")
-            if self._must_confirm and self._reader is not None:
+                if self._reader is not None:
+                    self._reader.end_snapshot()
+            if self.must_confirm and self._reader is not None:
                 self._replication.confirm(self._reader)
 
     def release_if_idle(self) -> None:
@@ -158,9 +164,10 @@ class PostgresReader(Reader):
             self._reader.close()
 
 
-def _can_be_stored(text: str) -> bool:
+def _can_match(need: Need) -> bool:
+    """Return False if an argument is a text that no row can contain."""
     try:
-        return b"\0" not in text.encode()
+        return not any(isinstance(one, str) and b"\0" in one.encode() for one in need[1])
     except UnicodeEncodeError:
         return False
 

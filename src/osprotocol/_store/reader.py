@@ -17,8 +17,14 @@ from osprotocol.protocol.run import RunStatus
 
 Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 """Returns the rows of a named query."""
+Need = tuple[str, tuple[Any, ...]]
+"""A query and its arguments."""
 
 T = TypeVar("T")
+
+
+class Unfetched(BaseException):
+    """Interrupts a shared read. Its arguments are the needs to fetch; without any, the read cannot be shared."""
 
 
 class Reader(ABC):
@@ -26,6 +32,15 @@ class Reader(ABC):
 
     server = ""
     """Identifies the server that answered the last query. After a failover, events may be gone and their ids reused."""
+    is_shared = False
+    """Whether a query that would take a round trip raises `Unfetched` instead."""
+    must_confirm = False
+    """Whether the end of this snapshot may wait for a standby."""
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether the database still answers, so that an error was a query's own."""
+        return True
 
     def require_durable(self) -> None:  # noqa: B027 - a file has no standby
         """Let this snapshot end only when its rows would survive a failover: an answer or an effect rests on them."""
@@ -56,8 +71,11 @@ class Reader(ABC):
     def snapshot(self) -> AbstractContextManager[None]:
         """Run all queries in the block against one snapshot."""
 
+    def fetch(self, needs: Iterable[Need]) -> None:  # noqa: B027 - a file has no round trips
+        """Run any queries in one round trip, and keep their rows for this snapshot."""
+
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        """As `Transaction.prefetch`, for the `rows_for_display` of this snapshot."""
+        """`fetch` one query for many arguments. Return all its rows; none where that fetches nothing."""
         return []
 
     def with_requests(self, row: tuple[Any, ...]) -> RunState:
