@@ -112,7 +112,9 @@ class BulkAction:
                 self._router.watch(run.key, verdict.on_update)
 
         try:
-            state = await self._writer.execute(partial(self._apply, number, new_id), force_sync=True, at_once=watch)
+            state = await self._writer.execute(
+                partial(self._apply, number, new_id), force_sync=True, at_once=watch, is_pure=True
+            )
             if not isinstance(state, RunState):
                 return state
             status = state.status
@@ -129,7 +131,7 @@ class BulkAction:
         return BulkResult(run_id=name, ok=True, status=status, message=message)
 
     def _apply(self, number: int, new_id: str, transaction: Transaction) -> RunState | BulkResult | None:
-        if transaction is not self._transaction:
+        if transaction is not self._transaction and not transaction.is_dry:
             if number <= self._reached:  # after a conflict: a large batch could lose to busy workers every time
                 self._size = max(1, min(self._size, len(self._batch)) // 4)
             self._transaction = transaction

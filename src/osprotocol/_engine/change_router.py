@@ -174,7 +174,8 @@ class ChangeRouter(Interest):
         watched = list(self.listeners)
 
         def find_deleted(reader: Reader) -> list[int]:
-            return [key for key in watched if reader.load(key) is None]
+            reader.fetch(("load_run", (key,)) for key in watched)
+            return [key for key in watched if not reader.query("load_run", key)]
 
         def end_listeners(deleted: list[int] | None, error: BaseException | None) -> None:
             for key in deleted or ():

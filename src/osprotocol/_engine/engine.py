@@ -281,15 +281,15 @@ class EmbeddedEngine:
             return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
 
         def store(transaction: Transaction) -> tuple[RunState, bool]:
-            claim_for = self.worker.claimer.claim_for_new_run
+            claim_for = None if transaction.is_dry else self.worker.claimer.claim_for_new_run
             state, is_new = accept(transaction, defined, start, options, who, claim_for=claim_for)
-            if is_new:  # before the commit, because the first callback follows it
+            if is_new and not transaction.is_dry:  # before the commit, because the first callback follows it
                 self.callbacks.remember_options(state.id, options)
             return state, is_new
 
         # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
-            store, force_sync=True, at_once=lambda stored: self.router.watch(stored[0].key, listener)
+            store, force_sync=True, is_pure=True, at_once=lambda stored: self.router.watch(stored[0].key, listener)
         )
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
@@ -323,7 +323,7 @@ class EmbeddedEngine:
             if key is not None:
                 some = [one._replace(idempotency_key=f"{key}/{number}") for number, one in enumerate(some, first + at)]
             store = partial(accept_many, workflow=workflow, starts=some, who=who)
-            ids += await self.writer.execute(store, force_sync=True)
+            ids += await self.writer.execute(store, force_sync=True, is_pure=True)
         return ids
 
     async def take_over(
@@ -343,6 +343,7 @@ class EmbeddedEngine:
         # Add the listener before anything else can happen to the run, so that it sees even the first change.
         state = await self.writer.execute(
             lambda transaction: retry_fork.retry_or_fork(transaction, key, new),
+            is_pure=True,
             force_sync=True,
             at_once=lambda stored: self.router.watch(stored.key, listener),
         )
@@ -372,7 +373,7 @@ class EmbeddedEngine:
                 rejections.append(decision.error)
             return decision.state, decision.reply
 
-        state, reply = await self.writer.execute(do, force_sync=isinstance(command, _SYNCED_COMMANDS))
+        state, reply = await self.writer.execute(do, force_sync=isinstance(command, _SYNCED_COMMANDS), is_pure=True)
         if rejections:
             raise rejections[0]
         if isinstance(reply, RequestState):
@@ -408,10 +409,12 @@ class EmbeddedEngine:
         self._check_open()
         who, by = acting.get(), by or self.person
         check_person(by)
-        done = await self.writer.execute(lambda transaction: act(transaction, about, by=by, who=who), force_sync=True)
+        done = await self.writer.execute(
+            lambda transaction: act(transaction, about, by=by, who=who), force_sync=True, is_pure=True
+        )
         if self._membership is not None:
             self.timers.note(done.next_at)
-        return await self.readers.read_small(partial(schedule_views.info_of, schedule=done, now=self.clock.now()))
+        return await self.readers.read_small(partial(schedule_views.info_of, schedule=done, now=self.clock.now()), ())
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         self._check_open()
@@ -419,6 +422,7 @@ class EmbeddedEngine:
         check_person(by)
         return await self.writer.execute(
             lambda transaction: schedules.backfill(transaction, self.worker.starts, name, start, end, by, who),
+            is_pure=True,
             force_sync=True,
         )
 
@@ -561,9 +565,7 @@ class EmbeddedEngine:
     async def delete(self, run_id: str) -> None:
         run, who = await self.find(run_id), acting.get()
         self.run_logs.flush()
-        await self.writer.execute(
-            lambda transaction: retention.delete(transaction, run.key, run.id, who), force_sync=True
-        )
+        await self.writer.execute_grouped(retention.delete, (run, who), force_sync=True)
         self.router.notify_deleted()
 
     async def prune(

@@ -76,8 +76,9 @@ class Messenger:
 
         def send(transaction: Transaction, sent: Message, by: str, who: Acting | None) -> int:
             if key is None:
-                count, topic = messages.send(transaction, sent, by, who), topic_of(sent.name, sent.key)
-                new_code.wake(transaction, transaction.keys("runs_of_key", encode(sent.key), topic))
+                others = transaction.keys("runs_of_key", encode(sent.key), topic_of(sent.name, sent.key))
+                count = messages.send(transaction, sent, by, who)
+                new_code.wake(transaction, others)
             elif not (count := messages.send_to(transaction, key, sent, by, who)):
                 new_code.wake(transaction, (key,))
             return count
@@ -92,7 +93,7 @@ class Messenger:
             message = message._replace(value=placeholder_for(message.value.encode()))
             self.writer.expect_large()
         result, outcome = await self.writer.execute(
-            lambda one: (send(one, message, by, who), message_scope.forget_old(one)), force_sync=True
+            lambda one: (send(one, message, by, who), message_scope.forget_old(one)), force_sync=True, is_pure=True
         )
         if outcome == "stale":
             with ErrorLog().guard("cannot delete old messages"):  # this one is sent
@@ -119,7 +120,7 @@ class Messenger:
         if large is None:
             data = str(value_in(answer, "value")).encode()
         else:
-            data = await self.readers.read(lambda reader: reader.value(large[0]))
+            data = await self.readers.read(lambda reader: reader.value(large[0]), ())
         if outcome != "replied":
             raise CallError(run_id, call.name, outcome, decode(data), outcome != "invalid")
         return data
@@ -152,16 +153,16 @@ class Messenger:
             is_late = deadline is not None and loop_s(asyncio.get_running_loop()) >= deadline
             waiter.wakeup.clear()
             self.check_open()
-            found = await self.readers.read_small(partial(_read, state, call, number))
+            found = await self.readers.read_small(partial(_read, state, call, number), ())
             if not isinstance(found, RunState):
                 return found
             state, must_wait = found, True
             if state.is_final or is_late:
                 withdraw = partial(messages.withdraw_call, key=key, name=call.name, number=number)
-                was_read = not await self.writer.execute(withdraw, force_sync=True)
+                was_read = not await self.writer.execute(withdraw, force_sync=True, is_pure=True)
                 break
         if state.is_final:
-            retry = await self.readers.read_small(lambda reader: messages.note_on_retry(reader.query, state))
+            retry = await self.readers.read_small(lambda reader: messages.note_on_retry(reader.query, state), ())
             raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}{retry}", was_read)
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
 

@@ -4,22 +4,13 @@ from __future__ import annotations
 
 import itertools
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Any
 
 from osprotocol._postgres.arrays import numbers, texts
-from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._store.reader import Need
-
-
-def rows_for_each(
-    connection: Connection, query: str, arguments: Sequence[tuple[Any, ...]]
-) -> list[list[tuple[Any, ...]]]:
-    """The rows of a query for each set of arguments."""
-    found = rows_by_need(connection.rows_of_all, [(query, one) for one in arguments])
-    return [found[query, one] for one in arguments]
 
 
 def rows_by_need(

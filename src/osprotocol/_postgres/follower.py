@@ -119,10 +119,12 @@ class Follower(ABC):
         if not known:
             return {}, {}
         keys = numbers(list(known))
-        runs, events = connection.execute_all(
-            connection.call("states", keys), connection.call("events_beyond", keys, numbers(list(known.values())))
+        runs, requests, events = connection.execute_all(
+            connection.call("states", keys),
+            connection.call("requests_of_runs", keys),
+            connection.call("events_beyond", keys, numbers(list(known.values()))),
         )
-        states = with_requests(connection, runs.rows)
+        states = with_requests(connection, runs.rows, requests.rows)
         if events.rows:
             self._replication.confirm(connection)
         return states, _by_run(events.rows)

@@ -172,13 +172,15 @@ def _can_match(need: Need) -> bool:
         return False
 
 
-def with_requests(connection: Connection, runs: Iterable[tuple[Any, ...]]) -> dict[int, RunState]:
-    """Return rows of ``runs`` as states, with their open requests."""
+def with_requests(
+    connection: Connection, runs: Iterable[tuple[Any, ...]], rows: list[tuple[Any, ...]] | None = None
+) -> dict[int, RunState]:
+    """Return rows of ``runs`` as states, with their open requests. `rows` has those, if they are read already."""
     states = {state.key: state for state in map(run_of_row, runs)}
-    with_open_requests = [key for key, state in states.items() if state.open_requests]
-    requests: dict[int, list[RequestState]] = {}
-    for request in map(
-        RequestState._make, connection.rows("requests_of_runs", (with_open_requests,)) if with_open_requests else ()
-    ):
-        requests.setdefault(request.run, []).append(request)
+    requests: dict[int, list[RequestState]] = {key: [] for key, state in states.items() if state.open_requests}
+    if rows is None:
+        rows = connection.rows("requests_of_runs", (list(requests),)) if requests else []
+    for request in map(RequestState._make, rows):
+        if request.run in requests:
+            requests[request.run].append(request)
     return states | {key: states[key].but(requests=tuple(found)) for key, found in requests.items()}

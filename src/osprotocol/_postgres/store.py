@@ -216,8 +216,7 @@ class Store(Follower):
                     connection.keep_plans()
                     if timeouts:
                         connection.begin(timeouts)
-                    for operation in operations:
-                        transaction.run(operation)
+                    transaction.run_all(operations)
                     self.after(transaction)
                     committed = next((one for one in doubtful if one.transaction.is_in(connection)), None)
                     if committed is not None:
@@ -225,7 +224,7 @@ class Store(Follower):
                         transaction = committed.restored()
                         gaps, unsent = self._read_gaps(connection, transaction), transaction.notify_payload(self.owner)
                     else:
-                        self._check_proven(connection, transaction)
+                        transaction.check_unchanged()
                         gaps = self._read_gaps(connection, transaction)
                         is_sent = True
                         unsent = self._send(connection, transaction)
@@ -300,11 +299,6 @@ class Store(Follower):
             if earlier is not None and not is_notified:
                 self._listener.send(earlier)
         return written, is_notified
-
-    def _check_proven(self, connection: Connection, transaction: PostgresTransaction) -> None:
-        assumed = dict(transaction.unproven())
-        if assumed and dict(connection.rows("latest_events", (list(assumed),))) != assumed:
-            raise OutdatedError()
 
     def _succeed(self, group: CommitBatch, transaction: PostgresTransaction) -> None:
         group.complete(transaction, self)

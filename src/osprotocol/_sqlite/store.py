@@ -240,6 +240,7 @@ class Store:
             transaction = SqliteTransaction(connection, self.ids, self.owned, self.clock.now())
             for operation in operations:
                 transaction.run(operation)
+            transaction.run_grouped(operations)
             self.after(transaction)
             if transaction.has_rows():
                 transaction.write()

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from osprotocol._foundation import limits
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import Grouped, Transaction
 from osprotocol._values.json import decode, encode
 
 ROW_BYTES: Final = 32_768
@@ -41,18 +41,24 @@ def segments_in(text: str) -> Iterator[Segment]:
         yield Segment._make((*decode(head), data or None))
 
 
-def append(transaction: Transaction, key: int, epoch: int, segments: Sequence[Segment], *, compacts: bool) -> None:
+def append(
+    transaction: Transaction, key: int, epoch: int, segments: Sequence[Segment], *, compacts: bool
+) -> Grouped | None:
     """Store segments after the newest event of their run, unless the worker has lost it."""
     transaction.execute("hold_run", key)  # or another process could commit the next event before these rows
     state = transaction.state_if_any(key)
     if state is None or not state.is_owned(epoch):
-        return
-    if transaction.rows("kept_sizes", key, segments[0].first):
-        return  # a commit whose acknowledgement was lost has stored them
+        return None
+    if transaction.rows("has_kept_parts", key, segments[0].first):
+        return None  # a commit whose acknowledgement was lost has stored them
     for segment in segments:
         _insert(transaction, key, [segment._replace(event=state.event)])
-    if compacts:
-        _compact(transaction, key)
+    return Grouped(_compact_all, key) if compacts else None
+
+
+def _compact_all(transaction: Transaction, keys: list[int]) -> list[None]:
+    transaction.for_each(_compact, sorted(set(keys)))
+    return [None] * len(keys)
 
 
 def _insert(transaction: Transaction, key: int, segments: Sequence[Segment]) -> None:
@@ -62,7 +68,7 @@ def _insert(transaction: Transaction, key: int, segments: Sequence[Segment]) -> 
 
 def _compact(transaction: Transaction, key: int) -> None:
     """Delete the oldest rows beyond the limit, and merge small ones. Each part keeps its number and event."""
-    rows = transaction.rows("kept_sizes", key, 0)
+    rows = transaction.rows("kept_sizes", key)
     excess, filled = sum(size for _, size in rows) - limits.KEPT_STREAM_BYTES, ROW_BYTES
     dropped: list[int] = []
     groups: list[list[int]] = []
@@ -76,18 +82,16 @@ def _compact(transaction: Transaction, key: int) -> None:
         else:
             groups[-1].append(number)
             filled += size
-    if dropped:
-        *_, newest = _remove(transaction, key, dropped)
-        _insert(transaction, key, [newest._replace(first=newest.last, position="", data=None)])
-    for group in groups:
-        if len(group) > 1:
-            _insert(transaction, key, _merged(_remove(transaction, key, group)))
-
-
-def _remove(transaction: Transaction, key: int, numbers: list[int]) -> list[Segment]:
-    rows = transaction.rows("kept_parts_after", key, numbers[0] - 1, len(numbers))
-    transaction.execute("drop_kept_parts", key, numbers[0], numbers[-1])
-    return [segment for (text,) in rows for segment in segments_in(text)]
+    replaced = [*filter(None, [dropped]), *(group for group in groups if len(group) > 1)]
+    found = transaction.for_each(
+        lambda one, group: one.rows("kept_parts_after", key, group[0] - 1, len(group)), replaced
+    )
+    for group, texts in zip(replaced, found, strict=True):
+        segments = [segment for (text,) in texts for segment in segments_in(text)]
+        if group is dropped:
+            segments = [segments[-1]._replace(first=segments[-1].last, position="", data=None)]
+        transaction.execute("drop_kept_parts", key, group[0], group[-1])
+        _insert(transaction, key, _merged(segments))
 
 
 def _merged(segments: Iterable[Segment]) -> list[Segment]:

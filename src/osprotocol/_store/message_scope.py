@@ -72,16 +72,6 @@ def scope_of(transaction: Transaction | _Snapshot, state: RunState) -> Scope:
     return Scope(since, tuple(inherited))
 
 
-def prefetch_scopes(transaction: Transaction, states: list[RunState]) -> None:
-    """Prefetch what `scope_of` reads for these runs, and for those that they continue."""
-    while states:
-        transaction.preload(one.key for one in states)
-        transaction.prefetch("first_event", ((key,) for one in states for key in (one.key, one.parent) if key))
-        origins = transaction.prefetch("origin_of_run", ((one.key,) for one in states if one.origin is not None))
-        sources = transaction.prefetch("load_run_by_id", ((decode(origin)["runId"],) for (origin,) in origins))
-        states = list(map(run_of_row, sources))
-
-
 def _origin(transaction: Transaction | _Snapshot, state: RunState) -> dict[str, Any]:
     """Return the stored origin of a run. A state in memory lacks what `detach` has added."""
     rows = transaction.rows("origin_of_run", state.key)
@@ -97,12 +87,13 @@ def _accepted(transaction: Transaction | _Snapshot, state: RunState) -> int:
 def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
     """Store the scope of each retry or fork of runs that are about to be deleted, because it depends on them."""
     ids = {state.id for state in deleted}
-    for seed in {state.seed for state in deleted if state.successor is not None}:
-        for key, run_id, text in transaction.rows("runs_from_seed", seed):
-            origin = decode(text)
-            if run_id not in ids and origin["runId"] in ids:
-                scope = scope_of(transaction, transaction.state(key))
-                transaction.execute("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
+    seeds = [(seed,) for seed in {state.seed for state in deleted if state.successor is not None}]
+    transaction.prefetch("runs_from_seed", seeds)
+    rows = [row for seed in seeds for row in transaction.rows("runs_from_seed", *seed)]
+    origins = {key: decode(text) for key, run_id, text in rows if run_id not in ids and decode(text)["runId"] in ids}
+    scopes = transaction.for_each(lambda one, key: scope_of(one, one.state(key)), list(origins))
+    for (key, origin), scope in zip(origins.items(), scopes, strict=True):
+        transaction.execute("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
     transaction.execute("forget_setting", _WATERMARK)
 
 
@@ -114,6 +105,7 @@ def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
     gone, seeds = {state.key for state in deleted}, [(seed,) for seed in {state.seed for state in deleted}]
     transaction.prefetch("runs_from_or_of_seed", seeds)
     related = {key for seed in seeds for key in transaction.keys("runs_from_or_of_seed", *seed)}
+    transaction.preload(related)
     addressed = _keys_of(transaction, deleted) - _keys_of(transaction, map(transaction.state, related - gone))
     transaction.prefetch("messages_with_key", ((key,) for key in addressed))
     is_shared = dict(row for key in addressed for row in transaction.rows("messages_with_key", key))
@@ -124,16 +116,15 @@ def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
     messages = sorted(message for message in is_shared if not is_shared[message] or message in taken)
     if messages:
         transaction.change_many("erase_message", [(message,) for message in messages])
-        transaction.release_values({digest for one in messages for (digest,) in transaction.rows("delete_uses", -one)})
+        transaction.release_holders([-message for message in messages])
 
 
 def _keys_of(transaction: Transaction, states: Iterable[RunState]) -> set[str]:
     """Return the run ids that some runs receive messages under: their own, and those that they inherited."""
-    keys = set[str]()
-    for state in states:
-        inherited = () if state.origin is None else scope_of(transaction, state).inherited
-        keys.update((state.id, state.root_of_keys), (key for key, _ in inherited))
-    return keys
+    runs = list(states)
+    scopes = transaction.for_each(scope_of, [run for run in runs if run.origin is not None])
+    own = {key for run in runs for key in (run.id, run.root_of_keys)}
+    return own | {key for scope in scopes for key, _ in scope.inherited}
 
 
 def forget_old(transaction: Transaction) -> Literal["none", "some", "stale"]:
@@ -149,7 +140,7 @@ def forget_old(transaction: Transaction) -> Literal["none", "some", "stale"]:
     if abs(now - found_at) >= _RECHECK_US:
         transaction.execute("put_setting", _WATERMARK, encode([0, now]))
         return "stale"
-    if not transaction.execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
+    if not transaction.try_execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
         return "none"
     transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     return "some"

@@ -13,7 +13,7 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._store import decisions
-from osprotocol._store.message_scope import Scope, prefetch_scopes, scope_of
+from osprotocol._store.message_scope import Scope, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
 from osprotocol._store.transaction import LogRow, Transaction
@@ -34,14 +34,25 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     A repetition, with the same name, key and id, changes nothing.
     """
     transaction.check_reply(who)
-    transaction.lock(topic_of(message.name, message.key))
-    return 0 if _was_sent(transaction, message) else _post(transaction, message, by, who)[1]
+    if message.id is not None:
+        transaction.expect("sent_message", *_ids_of(message), topic_of(message.name, message.key), ALL_ROWS)
+    number = _lock_and_number(transaction, topic_of(message.name, message.key))
+    return 0 if _was_sent(transaction, message) else _post(transaction, number, message, by, who)
 
 
-def _post(transaction: Transaction, message: Message, by: str, who: Acting | None) -> tuple[int, int]:
-    """Store and deliver a new message, whose topic is locked. Returns its number, and how many runs received it."""
+def _lock_and_number(transaction: Transaction, topic: str) -> int:
+    """Lock a topic, and return the number for a new message in it."""
+    transaction.lock(topic)
+    transaction.expect("waits_for", topic)
+    transaction.expect("oldest_message")
+    return transaction.next_message_key()
+
+
+def _post(transaction: Transaction, number: int, message: Message, by: str, who: Acting | None) -> int:
+    """Store and deliver a new message, whose topic is locked. Returns how many runs received it."""
     topic, now = topic_of(message.name, message.key), transaction.now
-    number = _store(transaction, message, by)
+    ids = (None, None) if message.id is None else _ids_of(message)
+    transaction.execute("add_message", number, *ids, topic, message.value, by, now, int(message.is_shared))
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
     transaction.audit("message.send", who, None, detail, by=by)
@@ -49,7 +60,9 @@ def _post(transaction: Transaction, message: Message, by: str, who: Acting | Non
     oldest = {
         request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
     }
-    return number, sum(_deliver(transaction, request, number, message.value, by) for request in oldest.values())
+    return sum(
+        transaction.for_each(lambda one, wait: _deliver(one, wait, number, message.value, by), [*oldest.values()])
+    )
 
 
 def _ids_of(message: Message) -> tuple[str, str]:
@@ -67,12 +80,6 @@ def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS)
     return bool(transaction.rows("sent_message", *_ids_of(message), topic_of(message.name, message.key), until))
 
 
-def _store(transaction: Transaction, message: Message, by: str) -> int:
-    row = topic_of(message.name, message.key), message.value, by, transaction.now, int(message.is_shared)
-    first, second = (None, None) if message.id is None else _ids_of(message)
-    return (transaction.keys("add_message", first, *row) or transaction.keys("add_message", second, *row))[0]
-
-
 def send_to(transaction: Transaction, key: int, message: Message, by: str, who: Acting | None) -> int:
     """As `send`, to one run. `message.key` is ignored.
 
@@ -87,7 +94,7 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
             return 0  # the first one may have ended the run
         status, retry = state.status.value, note_on_retry(transaction.rows, state)
         raise InvalidTransitionError(state.id, "receive a message", status, retry and f"it is {status}{retry}")
-    waiting = [one for one in transaction.waits_for(topic_of(message.name, message.key)) if one.run == key]
+    waiting = [one for one in state.requests if one.is_open and one.topic == topic_of(message.name, message.key)]
     problems = [_problems(one, message.value) for one in waiting]
     if problems and all(problems):
         raise InvalidAnswerError(state.id, waiting[0].id, problems[0])
@@ -114,12 +121,16 @@ def send_call(
     """Send a call, unless it is a repetition or the run has ended. Returns its number, and whether it is new."""
     call = _addressed(call, state)
     topic = topic_of(call.name, call.key)
-    transaction.lock(topic)
+    transaction.expect("sent_call", *_ids_of(call), topic)
+    new = _lock_and_number(transaction, topic)
     for number, _, event in transaction.rows("sent_call", *_ids_of(call), topic):
         if event >= 0:
             return number, False
         transaction.execute("withdraw_message", number)  # it went to a deleted run that had the same id
-    return (None, False) if state.is_final else (_post(transaction, call, by, who)[0], True)
+    if state.is_final:
+        return None, False
+    _post(transaction, new, call, by, who)
+    return new, True
 
 
 def _addressed(call: Message, state: RunState) -> Message:
@@ -136,7 +147,7 @@ def find_call(reader: Reader, state: RunState, call: Message) -> tuple[int | Non
 def answer_call(transaction: Transaction, key: int, name: str, number: int, answer: str) -> None:
     """Store the answer to a call. The first one stands, and a fork cannot answer a call to its source."""
     topic = topic_of(name + calls.SUFFIX, transaction.state(key).root_of_keys)
-    transaction.change_many("answer_message", [(number, topic, answer)])
+    transaction.execute("answer_message", number, topic, answer)
     transaction.use_value(-number, answer)
 
 
@@ -148,7 +159,7 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
     if any(transaction.rows("find_taken", run, number) for run in runs):
         return False
     transaction.execute("withdraw_message", number)
-    transaction.release_values({digest for (digest,) in transaction.rows("delete_uses", -number)})
+    transaction.release_holders([-number])
     if not state.is_final:
         note = calls.answer_text(number, "withdrawn")
         transaction.apply(key, c.Note(calls.ANSWERED, note, name=name))  # another caller may wait with the same id
@@ -174,16 +185,23 @@ def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: 
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
     # A retry waits again for the message that it consumed at this position.
-    has_returned = not is_first and transaction.execute("return_messages", key, request.position) > 0
+    has_returned = not is_first and _put_back(transaction, key, request.position)
     _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)
     return has_returned
+
+
+def _put_back(transaction: Transaction, key: int, position: str | None) -> bool:
+    """Make the message that a run consumed at a position unread again. Returns whether there was one."""
+    if has_taken := bool(transaction.rows("taken_at", key, position)):
+        transaction.execute("return_messages", key, position)
+    return has_taken
 
 
 def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
     """Withdraw a wait, and put back a message that it got but the code has not seen. Returns whether it had one."""
     transaction.apply(key, command)
     transaction.keep()
-    if not transaction.execute("return_messages", key, command.position):
+    if not _put_back(transaction, key, command.position):
         return False
     for other in transaction.state(key).requests:  # another open wait may want it
         if other.is_open and other.topic is not None:
@@ -233,20 +251,16 @@ def log_unread(transaction: Transaction) -> None:
             cut_short.append(state)
     if cut_short:
         decisions.note_unread(transaction, cut_short)
-    keys = transaction.rare_keys("runs_with_messages", encode(list(ended)))
-    if len(keys) > 1:
-        with transaction.isolated("cannot count unread messages"):
-            prefetch_scopes(transaction, [ended[key] for key in keys])
-            transaction.prefetch("topics_of_run", ((key,) for key in keys))
-            transaction.prefetch("count_unread", (one for key in keys for one, _ in _to_count(transaction, ended[key])))
-    for key in keys:
-        state = ended[key]
-        with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
-            unread = _unread(transaction, state)
-            if unread:
-                names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
-                text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
-                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
+    if keys := transaction.rare_keys("runs_with_messages", encode(list(ended))):
+        transaction.for_each(_log_unread, [ended[key] for key in keys])
+
+
+def _log_unread(transaction: Transaction, state: RunState) -> None:
+    with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
+        if unread := _unread(transaction, state):
+            names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
+            text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
+            transaction.log(LogRow(state.key, transaction.now, "warning", text, state.attempt))
 
 
 def has_unread(transaction: Transaction, state: RunState) -> bool:
@@ -266,6 +280,7 @@ def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
 
 def _to_count(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple[object, ...], set[str] | None]]:
     """Yield the arguments of each ``count_unread`` for a run, with the topics that count; None if all do."""
+    transaction.expect("topics_of_run", state.key)
     scope, own = scope_of(transaction, state), state.root_of_keys
     awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
     for awaited_key in {own, *(decode(topic)[1] for topic in awaited)}:

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from operator import attrgetter
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from osprotocol._lifecycle.commands import (
     AddStarters,
@@ -52,6 +52,8 @@ from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
 from osprotocol.protocol.run import RunStatus
 
+T = TypeVar("T")
+R = TypeVar("R")
 REPLY_KEPT_US = 24 * 3_600_000_000
 """How long an Idempotency-Key is remembered."""
 _PART_BYTES = 262_144
@@ -78,6 +80,11 @@ class Operation:
     result: Any
     force_sync = False
 
+    @property
+    def sequence(self) -> object:
+        """What it has in common with the operations that it builds on; None if it must not get a dry run."""
+        return None
+
     def run(self, transaction: Transaction) -> Any:
         """Do the work. Raising rejects the operation."""
 
@@ -99,6 +106,17 @@ class FunctionOperation(Operation):
     def finished(self) -> None:
         if self._done is not None:
             self._done(self)
+
+
+class Grouped(NamedTuple):
+    """Returned by an operation that leaves its work to one call for all of its kind, after the other operations.
+
+    Attributes:
+        function: takes the transaction and all items, and returns a result or an exception for each.
+    """
+
+    function: Callable[[Transaction, list[Any]], Sequence[Any]]
+    item: Any
 
 
 class LogRow(NamedTuple):
@@ -194,6 +212,8 @@ class Transaction(ABC):
     """The errors that fail the whole batch, and not only the operation that raised them."""
     rejections: tuple[type[Exception], ...] = ()
     """The `failures` that are caused by the written data, and not by the state of the database."""
+    is_dry = False
+    """It only looks for the reads of an operation, which must then change nothing outside of it."""
 
     def __init__(self, cache: Cache, now: int) -> None:
         self.now = now  # a bulk action advances it between its runs
@@ -231,7 +251,7 @@ class Transaction(ABC):
         altered = self._runs.get(key)
         state = self._cache.get(key) if altered is None else altered.state
         if state is None:
-            state = self._loaded.get(key) or self._load("load_run", key)
+            state = self._loaded.get(key) or self._load(key)
             if state is None:
                 raise RunNotFoundError(str(key))
             self._loaded[key] = state
@@ -249,8 +269,7 @@ class Transaction(ABC):
         """Return the newest run of a workflow with that idempotency key; None if there is none."""
         new = (altered.state for altered in reversed(self._runs.values()) if altered.is_new)
         found = next((one for one in new if (one.workflow, one.idempotency_key) == (workflow, idempotency_key)), None)
-        stored = self._load("load_run_by_key", workflow, idempotency_key) if found is None else None
-        return found if stored is None else self.state(stored.key)
+        return found or self._find("load_run_by_key", workflow, idempotency_key)
 
     def state_if_any(self, key: int) -> RunState | None:
         """As `state`, but return None if there is no such row."""
@@ -261,11 +280,14 @@ class Transaction(ABC):
 
     def find(self, run_id: str) -> RunState | None:
         """Return the run with that id, as this transaction leaves it; None if there was none before it."""
-        found = self._load("load_run_by_id", run_id)
-        return None if found is None else self.state(found.key)
+        return self._find("load_run_by_id", run_id)
 
-    def _load(self, query: str, *arguments: int | str) -> RunState | None:
+    def _find(self, query: str, *arguments: str) -> RunState | None:
         rows = self.rows(query, *arguments)
+        return self.state(rows[0][RUN_KEY]) if rows else None
+
+    def _load(self, key: int) -> RunState | None:
+        rows = self.rows("load_run", key)
         if not rows:
             return None
         state = run_of_row(rows[0])
@@ -330,13 +352,29 @@ class Transaction(ABC):
     def iter_rows(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
         """Iterate over the rows of a named query."""
 
-    @abstractmethod
-    def execute(self, query: str, *arguments: object) -> int:
-        """Execute a named query that writes. Returns the number of changed rows."""
+    def execute(self, query: str, *arguments: object) -> None:
+        """Execute a named query that writes. A store may send it with its next read, or with the commit."""
+        self.change_many(query, (arguments,))
 
     @abstractmethod
     def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
-        """Execute a named query that writes, once for each row of arguments."""
+        """As `execute`, once for each row of arguments."""
+
+    def try_execute(self, query: str, *arguments: object) -> bool:
+        """Write now, and return whether a row has changed. This takes a round trip that no other operation shares."""
+        return self.try_each(query, [arguments])[0]
+
+    @abstractmethod
+    def try_each(self, query: str, rows: Sequence[Sequence[object]]) -> list[bool]:
+        """As `try_execute`, for each row of arguments, in one round trip."""
+
+    @abstractmethod
+    def expect(self, query: str, *arguments: object) -> None:
+        """Name a read that the operation will probably make, so that it joins the next round trip."""
+
+    def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
+        """Call a function for each item. A store may add dry runs, so that the calls share their round trips."""
+        return [function(self, item) for item in items]
 
     @abstractmethod
     def lock(self, *names: str) -> None:
@@ -346,14 +384,13 @@ class Transaction(ABC):
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
         """Run a query for many arguments at once, on a store where each would be a round trip.
 
-        Returns the rows that this read. They are cached until the next `execute` or new `lock`.
+        Returns the rows that this read. They are cached until a write affects them, or a new `lock` is taken.
         """
 
     def preload(self, keys: Iterable[int]) -> None:
         """Prefetch the states of some runs."""
         missing = ((key,) for key in keys if key not in self._runs and key not in self._loaded)
-        rows = self.prefetch("load_run", missing)
-        self.prefetch("open_requests", ((row[RUN_KEY], None) for row in rows if row[RUN_OPEN_REQUESTS]))
+        self.prefetch("load_run", missing)
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
         """Prefetch the stored part of the short journals of some runs that this transaction has changed."""
@@ -385,6 +422,10 @@ class Transaction(ABC):
     @abstractmethod
     def next_request_key(self) -> int:
         """Return the key for a new request."""
+
+    @abstractmethod
+    def next_message_key(self) -> int:
+        """Return the key for a message that is stored next. It is above all others of the topics that are locked."""
 
     @abstractmethod
     def leave_tombstone(self, removed: int) -> None:
@@ -471,7 +512,10 @@ class Transaction(ABC):
             DuplicateRequestError: an earlier change has used the key.
         """
         key = None if who is None else who.reply_key
-        if key is not None and (key in self._replies or self.rows("find_reply", key, self.replies_since)):
+        if key is None:
+            return
+        self.expect("find_reply", key, self.replies_since)
+        if key in self._replies or self.rows("find_reply", key, self.replies_since):
             raise DuplicateRequestError(key)
 
     def _targets(self, source: RunState, target: str) -> list[int]:
@@ -479,6 +523,7 @@ class Transaction(ABC):
             return [] if source.parent is None else [source.parent]
         stored = self.keys("children", source.key)
         self.preload(stored)
+        self.prefetch("children", ((key,) for key in stored))
         fresh = [altered.state.key for altered in self._runs.values() if altered.state.parent == source.key]
         return [key for key in dict.fromkeys((*stored, *fresh)) if not self.state(key).is_final]
 
@@ -568,6 +613,18 @@ class Transaction(ABC):
             self.drop()
             operation.error = error
 
+    def run_grouped(self, operations: Iterable[Operation]) -> None:
+        """Finish those of some operations that have returned `Grouped`."""
+        groups: dict[Callable[..., Any], list[Operation]] = {}
+        for operation in operations:
+            if type(operation.result) is Grouped:
+                groups.setdefault(operation.result.function, []).append(operation)
+        for function, group in groups.items() if groups else ():
+            whole = FunctionOperation(lambda one: function(one, [it.result.item for it in group]))  # noqa: B023 - called now
+            self.run(whole)
+            for one, outcome in zip(group, whole.result or [whole.error] * len(group), strict=True):
+                one.result, one.error = (None, outcome) if isinstance(outcome, Exception) else (outcome, None)
+
     def keep(self) -> None:
         """Make the staged changes part of the transaction."""
         self._undo.clear()
@@ -616,6 +673,8 @@ class Transaction(ABC):
         for request in self._requests.values():
             if isinstance(request.payload, WithFiles):
                 used |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
+        self.lock(*sorted({f"value {digest}" for digest, _ in used}))
+        self.prefetch("find_value", ((digest,) for (digest, _), data in used.items() if data is not None))
         for digest, run in sorted(used):
             self._use(run, digest, used[digest, run])
 
@@ -629,10 +688,18 @@ class Transaction(ABC):
 
     def _use(self, holder: int, digest: str, data: bytes | None) -> None:
         self.lock(f"value {digest}")
+        self.expect("find_value", digest)
         if data is not None and not self.rows("find_value", digest):
             for number, start in enumerate(range(0, len(data) or 1, _PART_BYTES)):
                 self.execute("add_value", digest, number, data[start : start + _PART_BYTES])
         self.execute("use_value", holder, digest)
+
+    def release_holders(self, holders: Sequence[int]) -> None:
+        """Delete the large values that only some runs or messages have used."""
+        self.prefetch("uses_of", ((holder,) for holder in holders))
+        uses = [(holder, digest) for holder in holders for (digest,) in self.rows("uses_of", holder)]
+        self.change_many("delete_use", uses)
+        self.release_values({digest for _, digest in uses})
 
     def release_values(self, digests: Iterable[str]) -> None:
         """Delete those of some large values that are no longer used."""

@@ -10,24 +10,25 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import CommitBatch, Store
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.transaction import FunctionOperation, Grouped, Operation, Transaction
 from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol.errors import EngineClosedError, WrongLoopError
 
 T = TypeVar("T")
+Item = TypeVar("Item")
 
 
 class _Awaited(Operation):
     """An operation whose outcome a caller awaits."""
 
-    __slots__ = ("_at_once", "_do", "_future", "force_sync")
+    __slots__ = ("_at_once", "_do", "_future", "_is_pure", "force_sync")
 
     def __init__(
         self,
@@ -35,8 +36,14 @@ class _Awaited(Operation):
         force_sync: bool,
         at_once: Callable[[Any], None] | None,
         future: asyncio.Future[Any],
+        is_pure: bool,
     ) -> None:
         self._do, self.force_sync, self._at_once, self._future = do, force_sync, at_once, future
+        self._is_pure = is_pure
+
+    @property
+    def sequence(self) -> object:
+        return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:
         return self._do(transaction)
@@ -158,16 +165,29 @@ class Writer:
         *,
         force_sync: bool = False,
         at_once: Callable[[T], None] | None = None,
+        is_pure: bool = False,
     ) -> T:
         """Run a function in a transaction and wait until it is durable. `at_once` is called as soon as it is.
+
+        A function that `is_pure` changes nothing outside the transaction. Dry runs then batch the reads of many calls.
 
         Raises:
             OSProtocolError: the operation was rejected, or the database failed.
         """
         future: asyncio.Future[Any] = self._loop.create_future()
-        self.put(_Awaited(run, force_sync, at_once, future))
+        self.put(_Awaited(run, force_sync, at_once, future, is_pure))
         result: T = await future
         return result
+
+    async def execute_grouped(
+        self,
+        function: Callable[[Transaction, list[Item]], Sequence[T | Exception]],
+        item: Item,
+        *,
+        force_sync: bool = False,
+    ) -> T:
+        """As `execute`, with one call of the function for all items that share a commit. See `Grouped`."""
+        return cast(T, await self.execute(lambda _: Grouped(function, item), force_sync=force_sync))
 
     def _flush(self) -> None:
         self._scheduled = False

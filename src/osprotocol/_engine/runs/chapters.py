@@ -66,7 +66,7 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> 
     transaction.execute("forget_events", key, max(first, 2), last)
     transaction.execute("forget_requests", key, len(state.id) + 2, last)
     own = f'%,"{state.root_of_keys}"]'
-    if transaction.execute("forget_read_messages", key, transaction.now - KEPT_US, own):
+    if transaction.try_execute("forget_read_messages", key, transaction.now - KEPT_US, own):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     transaction.execute("forget_taken", key)
     used = {digest for (digest,) in transaction.rows("uses_of", key)}

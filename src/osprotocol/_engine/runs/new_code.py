@@ -25,6 +25,7 @@ def _last_claim(transaction: Transaction, run: RunState) -> Any:
 
 def newer_code(transaction: Transaction, run: RunState) -> str | None:
     """Return the newest edition that would execute a run, unless that has executed it last or has handed it back."""
+    transaction.expect("last_claim", run.key)
     living = transaction.rows("living_workers")
     found = definitions_elsewhere(living, None, run, transaction.state_if_any, 0)  # also workers that are silent
     codes = [one.edition for one in found if run.version is not None and one.version == run.version]
@@ -44,11 +45,14 @@ def newer_code(transaction: Transaction, run: RunState) -> str | None:
 
 def wake(transaction: Transaction, keys: Iterable[int]) -> None:
     """Wake those of some runs that older code has parked, and that have an unread message."""
-    for key in keys:
-        with transaction.isolated(f"cannot wake the run in row {key} for new code"):
-            run = transaction.state(key)
-            if run.is_parked and newer_code(transaction, run) and messages.has_unread(transaction, run):
-                transaction.apply(key, c.WakeForNewCode())
+    transaction.for_each(_wake, list(keys))
+
+
+def _wake(transaction: Transaction, key: int) -> None:
+    with transaction.isolated(f"cannot wake the run in row {key} for new code"):
+        run = transaction.state(key)
+        if run.is_parked and newer_code(transaction, run) and messages.has_unread(transaction, run):
+            transaction.apply(key, c.WakeForNewCode())
 
 
 def wake_parked(transaction: Transaction, keys: list[int]) -> None:

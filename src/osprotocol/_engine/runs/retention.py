@@ -6,9 +6,11 @@ import asyncio
 import logging
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store import message_scope
 from osprotocol._store.consumers import active_consumers, has_unread_events
@@ -20,7 +22,9 @@ from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
 from osprotocol._values.json import decode
 from osprotocol.engine import Acting, operating_system_user
 from osprotocol.errors import (
+    DuplicateRequestError,
     InvalidTransitionError,
+    OSProtocolError,
     RunNotFoundError,
     StoreError,
 )
@@ -47,8 +51,36 @@ _ERASE_QUERIES = ("erase_replies", "delete_audit_texts")
 _log = logging.getLogger("osprotocol")
 
 
-def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> None:
-    """Remove a final run and its children.
+def delete(transaction: Transaction, asked: list[tuple[RunState, Acting | None]]) -> list[Exception | None]:
+    """Remove final runs and their children, each for a person. Return why a run stays, or None."""
+
+    def check(transaction: Transaction, one: tuple[RunState, Acting | None]) -> set[int] | Exception:
+        try:
+            return _deletable_family(transaction, one[0].key, one[0].id, one[1])
+        except OSProtocolError as error:
+            if isinstance(error, transaction.failures):
+                raise
+            return error
+
+    removed, answered, outcomes = set[int](), set[object](), list[Exception | None]()
+    for (run, who), family in zip(asked, transaction.for_each(check, asked), strict=True):
+        if who is not None and who.reply_key is not None and who.reply_key in answered:
+            family = DuplicateRequestError(who.reply_key)
+        if isinstance(family, Exception) or run.key in removed:
+            outcomes.append(family if isinstance(family, Exception) else RunNotFoundError(run.id))
+            continue
+        _audit_decisions(transaction, family - removed, who)
+        transaction.audit("run.delete", who, run.id, {"runs": len(family - removed)}, by=operating_system_user())
+        removed |= family
+        answered.add(who and who.reply_key)
+        outcomes.append(None)
+    if removed:
+        _remove(transaction, removed)
+    return outcomes
+
+
+def _deletable_family(transaction: Transaction, key: int, run: str, who: Acting | None) -> set[int]:
+    """Return the keys of a run and its children.
 
     Raises:
         InvalidTransitionError: it, or a child of it, is not final; or an unfinished run may still continue it.
@@ -66,8 +98,7 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
     dependent = _needed_by(transaction, members)
     if dependent is not None:
         raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
-    _remove(transaction, members, who)
-    transaction.audit("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
+    return members
 
 
 def prune(
@@ -103,9 +134,11 @@ def _remove_unneeded(
     transaction.preload(candidates)
     transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
     ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
-    members = {key for family in ended if _needed_by(transaction, family, before) is None for key in family}
+    dependents = transaction.for_each(partial(_needed_by, before=before), ended)
+    members = {key for family, dependent in zip(ended, dependents, strict=True) if dependent is None for key in family}
     if members:
-        _remove(transaction, members, who)
+        _audit_decisions(transaction, members, who)
+        _remove(transaction, members)
     return members, set(candidates).difference(*ended)
 
 
@@ -171,11 +204,14 @@ def _later_retry(transaction: Transaction, family: set[int], before: int | None)
     return newest.id if is_kept and any(child.status is not RunStatus.COMPLETED for child in children) else None
 
 
-def _remove(transaction: Transaction, members: set[int], who: Acting | None) -> None:
+def _audit_decisions(transaction: Transaction, members: set[int], who: Acting | None) -> None:
     actor = who and replace(who, reply_key=None)  # the caller's own record answers a repeated request
     for run_id in reapproval.decided_children(transaction, members):
         transaction.audit("decisions.delete", actor, run_id, by=operating_system_user())
-    _forget_successors(transaction, members)
+
+
+def _remove(transaction: Transaction, members: set[int]) -> None:
+    transaction.for_each(partial(_forget_successor, members), sorted(members))
     states = [transaction.state(member) for member in members]
     deleted_ticks.record(transaction, states)
     message_scope.detach(transaction, states)
@@ -187,20 +223,16 @@ def _remove(transaction: Transaction, members: set[int], who: Acting | None) -> 
         transaction.change_many(query, keys)
     for query in _ERASE_QUERIES:
         transaction.change_many(query, sorted((state.id,) for state in states))
-    transaction.prefetch("uses_of", keys)
-    holders = [key for key in keys if transaction.rows("uses_of", *key)]
-    values = {digest for key in holders for (digest,) in transaction.rows("delete_uses", *key)}
-    transaction.release_values(values)
+    transaction.release_holders(sorted(members))
     transaction.leave_tombstone(len(members))
 
 
-def _forget_successors(transaction: Transaction, members: set[int]) -> None:
-    """Clear the successor of each remaining run from which one of these was retried or forked."""
-    for member in members:
-        state = transaction.state(member)
-        origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
-        if origin is not None and origin.key not in members and origin.successor == state.id:
-            transaction.apply(origin.key, c.ForgetSuccessor())
+def _forget_successor(members: set[int], transaction: Transaction, member: int) -> None:
+    """Clear the successor of the run from which a member was retried or forked, if that run remains."""
+    state = transaction.state(member)
+    origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
+    if origin is not None and origin.key not in members and origin.successor == state.id:
+        transaction.apply(origin.key, c.ForgetSuccessor())
 
 
 def touch(transaction: Transaction) -> None:

@@ -71,7 +71,7 @@ class Callbacks:
                     continue
                 if given is not None:
                     self._put(change.state.id, partial(self._call_for_event, given, False, change.state, event))
-                if defined is not None:
+                if defined is not None and _has_call(defined, event.status):
                     self._put(change.state.id, partial(self._call_for_event, defined, True, change.state, event))
             if change.state.is_final and given is not None:
                 # Their last call is queued, and the run has no later events.
@@ -172,22 +172,30 @@ class Callbacks:
             del self._queues[run_id], self._runners[run_id]
 
     async def _call_for_event(self, options: RunOptions, shared: bool, state: RunState, event: Event) -> None:
-        if shared and not await self._claim(state.key, event.number):
+        if shared and not await self._host.writer.execute_grouped(_claim, (state.key, event.number)):
             return
         text = event.value or ""
         if options.on_complete is not None and needs_loading(text) and (found := large_value_in(text)):
-            data = await self._host.readers.read(lambda reader: reader.value(found[0]))  # it ended in another process
+            data = await self._host.readers.read(lambda reader: reader.value(found[0]), ())  # it ended elsewhere
             event = event._replace(value=with_loaded_value(text, data))
         for name, function, args in _calls(options, state, event):
             await self.call_back(state.key, name, function, *args, run=state)
 
-    async def _claim(self, key: int, number: int) -> bool:
-        """Return whether this process calls the workflow's functions for an event: the first to claim it does."""
 
-        def claim(transaction: Transaction) -> bool:
-            return transaction.execute("claim_hook", key, number) == 1
+def _claim(transaction: Transaction, events: list[tuple[int, int]]) -> list[bool]:
+    """Return for some events whether this process calls the workflow's functions: the first to claim one does."""
+    ordered = sorted(events)  # as in every process, so that they do not deadlock
+    is_ours = dict(zip(ordered, transaction.try_each("claim_hook", ordered), strict=True))
+    return [is_ours[event] for event in events]
 
-        return await self._host.writer.execute(claim)
+
+def _has_call(options: RunOptions, status: RunStatus) -> bool:
+    at_end = {
+        RunStatus.COMPLETED: options.on_complete,
+        RunStatus.FAILED: options.on_failed,
+        RunStatus.CANCELLED: options.cancel and options.cancel.after_cancel,
+    }
+    return options.on_status_change is not None or at_end.get(status) is not None
 
 
 def _calls(

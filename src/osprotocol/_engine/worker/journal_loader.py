@@ -69,7 +69,7 @@ async def pages_of(host: Host, run: RunState, first: int) -> AsyncIterator[list[
     """
     while first <= run.event:
         most = min(run.event - first + 1, _PAGE if host.store.is_local else _REMOTE_ROWS)
-        rows = await host.readers.read_small(partial(_rows, run.key, first, most))
+        rows = await host.readers.read_small(partial(_rows, run.key, first, most), ())
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
         for start in range(0, len(rows), _PAGE):

@@ -110,7 +110,7 @@ class RunLogs:
         self._written[run] = 0, 0
         if len(self._written) > _RUNS_COUNTED:
             self._written.pop(next(iter(self._written)))
-        self._readers.read_later(lambda reader: reader.rows("count_logs", (run,))[0], add_stored)
+        self._readers.read_later(lambda reader: reader.rows("count_logs", (run,))[0], add_stored, needs=())
 
     def flush(self) -> None:
         """Queue the buffered lines for the writer."""

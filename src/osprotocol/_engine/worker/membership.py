@@ -327,7 +327,11 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
     claimed = [state.key for state in transaction.states() if state.owner == key]
     transaction.execute("forget_parts", key)
     held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
-    for run in held:
+
+    def release(transaction: Transaction, run: int) -> None:
         worked = max(last_seen, next(iter(transaction.keys("last_at", run)), 0))
         transaction.try_apply(run, c.WorkerDied(key, worked, transaction.next_request_key(), was_stopping))
+
+    transaction.preload(held)
+    transaction.for_each(release, held)
     return len(held)

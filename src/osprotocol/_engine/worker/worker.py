@@ -308,7 +308,7 @@ class Worker:
         starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
         start = inheriting(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
         state, is_new = accept(transaction, workflow, start, workflow.run_options)
-        if is_new:
+        if is_new and not transaction.is_dry:
             self.callbacks.remember_options(state.id, workflow.run_options)
         return state.id
 

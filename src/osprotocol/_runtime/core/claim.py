@@ -116,7 +116,7 @@ class Claim:
     def hand_over(self, transaction: Transaction, *, to_others: bool = True) -> Decision:
         """Release the run for the next claim. With `to_others`, this worker avoids it until it changes."""
         decision = transaction.apply(self.key, c.Yield(self.epoch, self.seen, release=True, runnable=True))
-        if to_others:
+        if to_others and not transaction.is_dry:
             self.owner.left[self.key] = decision.state.event
         return decision
 

@@ -39,6 +39,10 @@ class Write(Operation):
     retrying: tuple[c.FailedTry, ...] = ()
     number: int = 0
 
+    @property
+    def sequence(self) -> object:
+        return self.buffer
+
     def run(self, transaction: Transaction) -> Any:
         claim, entries = self.buffer.claim, self.entries or ()
         if self.buffer.is_broken:
@@ -180,7 +184,7 @@ class WriteBuffer:
             self._put(ending)
 
     def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
-        """Run a function in a transaction, in order with all other writes."""
+        """Run a function in a transaction, in order with all other writes. It may get dry runs first."""
         self._put(Write(self, run, done))
 
     def end_group(self) -> None:

@@ -371,6 +371,7 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
     child.id, is_cleanup = start.id, attempt.cancellation.is_delivered
 
     def begin(transaction: Transaction) -> Any:
+        child.key = 0  # a try that was not committed may have set it
         attempt.claim.record_in(transaction, entry)
         state = attempt.worker.start_child(transaction, start, parent, child.position, previous)
         child.key = state.key

@@ -40,7 +40,7 @@ def look_up(
             attempt.pump()
 
     done = attempt.scheduler.expect(on_result, is_busy=True, for_outcome=for_outcome)
-    attempt.worker.readers.read_later(query, done, is_long=is_long)
+    attempt.worker.readers.read_later(query, done, is_long=is_long, needs=())
     is_late = True
 
 

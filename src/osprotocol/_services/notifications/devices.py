@@ -82,7 +82,7 @@ class Devices:
         """
 
         def remove(transaction: Transaction) -> None:
-            if transaction.execute("delete_device", id, identity(user)):
+            if transaction.try_execute("delete_device", id, identity(user)):
                 transaction.audit("device.remove", acting.get(), None, {"device": id}, by=user)
 
         await self._database.write(remove)

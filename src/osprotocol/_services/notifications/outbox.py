@@ -207,7 +207,7 @@ def claim(transaction: Transaction, address: str) -> Claim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
     pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
     is_paused = pause_ends_at(transaction.rows, address, pace, transaction.now) > transaction.now
-    if is_paused or not transaction.execute("claim_address", address, pace.next_at, until):
+    if is_paused or not transaction.try_execute("claim_address", address, pace.next_at, until):
         return None
     return Claim(address, until, pace)
 

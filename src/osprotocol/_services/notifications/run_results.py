@@ -89,6 +89,6 @@ def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeade
 
 def store_batch(transaction: Transaction, batch: Batch[Notification]) -> None:
     """Move the cursor and add the notifications to the outbox, unless another server has moved it meanwhile."""
-    if transaction.execute("move_setting", _CURSOR_SETTING, str(batch.cursor), str(batch.next_cursor)):
+    if transaction.try_execute("move_setting", _CURSOR_SETTING, str(batch.cursor), str(batch.next_cursor)):
         for notification in batch.items:
             transaction.execute("add_notification", *notification)

@@ -7,6 +7,7 @@ commit, so a crash repeats at most one try. A process claims a delivery for a mi
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import compress
 from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S
@@ -79,7 +80,7 @@ def advance(
         webhook = find_webhook(transaction.rows, name)
     if webhook is None or webhook.off_at is not None:
         return webhook, []
-    if batch is not None and transaction.execute("move_webhook", name, batch.cursor, batch.next_cursor):
+    if batch is not None and transaction.try_execute("move_webhook", name, batch.cursor, batch.next_cursor):
         for new in batch.items:
             transaction.execute("add_delivery", name, new.event, new.run, new.id, new.at, new.body, transaction.now)
     return webhook, _claim(transaction, webhook)
@@ -87,14 +88,13 @@ def advance(
 
 def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
     """Claim the due deliveries for this process."""
-    now, claimed = transaction.now, list[Delivery]()
+    now = transaction.now
     if webhook.next_at > now:
-        return claimed
+        return []
     limit = 1 if webhook.failures >= _OUTAGE_FAILURES else BATCH_SIZE
-    for due in map(Delivery._make, transaction.rows("due_deliveries", webhook.name, now, limit)):
-        if transaction.execute("claim_delivery", webhook.name, due.run, due.event, due.tries, now + CLAIM_US):
-            claimed.append(due._replace(tries=due.tries + 1))
-    return claimed
+    due = list(map(Delivery._make, transaction.rows("due_deliveries", webhook.name, now, limit)))
+    claims = [(webhook.name, one.run, one.event, one.tries, now + CLAIM_US) for one in due]
+    return [one._replace(tries=one.tries + 1) for one in compress(due, transaction.try_each("claim_delivery", claims))]
 
 
 def _record_results(transaction: Transaction, webhook: Webhook, results: Results, random: Callable[[], float]) -> None:
@@ -145,7 +145,7 @@ def release(transaction: Transaction, name: str, claimed: Sequence[Delivery]) ->
 
 def switch_off(transaction: Transaction, name: str, reason: str) -> bool:
     """Stop delivering to a webhook, which keeps its cursor and pending deliveries. Return whether it was on."""
-    if not transaction.execute("stop_webhook", name, transaction.now, reason):
+    if not transaction.try_execute("stop_webhook", name, transaction.now, reason):
         return False
     transaction.audit("webhook.off", None, None, {"webhook": name, "reason": reason}, by="osprotocol")
     return True

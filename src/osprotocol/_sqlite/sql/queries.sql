@@ -25,10 +25,14 @@ SELECT (SELECT ifnull(max(id), 0) FROM journal),
 -- name: last_event
 SELECT ifnull(max(id), 0) FROM journal;
 
+-- name: next_message_key
+SELECT ifnull(max(key), 0) + 1 FROM messages;
+
+-- With the second id if another message has the first.
 -- name: add_message
-INSERT INTO messages (sent_as, topic, value, by, at, event, is_shared)
-VALUES (?, ?, ?, ?, ?, (SELECT ifnull(max(id), 0) FROM journal), ?)
-ON CONFLICT (sent_as) DO NOTHING RETURNING key;
+INSERT INTO messages (key, sent_as, topic, value, by, at, event, is_shared) VALUES (
+  ?1, iif(EXISTS (SELECT 1 FROM messages WHERE sent_as = ?2), ?3, ?2), ?4, ?5, ?6, ?7, (SELECT ifnull(max(id), 0) FROM journal), ?8
+);
 
 -- name: journal_row
 SELECT id, run, number, checksum FROM journal WHERE id = ?;

@@ -8,10 +8,11 @@ SELECT value FROM journal WHERE run = ? AND number = ? AND type = 'run.woken';
 
 -- The runs that have a key, given as JSON, as their id, or wait for it under another name than in a topic. Many may
 -- share it, so only the topic's first message since a worker joined looks for waits, in one step for each of 100 names.
+-- It is asked before that message is stored. The first head is empty, with the collation of topics.
 -- name: runs_of_key
 WITH RECURSIVE names (head, number) AS (
-  SELECT substr(topic, 1, 0), 0 FROM (SELECT topic FROM messages WHERE topic = ?2 || '' LIMIT 1) AS sent
-  WHERE coalesce((SELECT at FROM messages WHERE topic = ?2 || '' ORDER BY key DESC LIMIT 1 OFFSET 1), 0)
+  SELECT coalesce((SELECT substr(topic, 1, 0) FROM requests LIMIT 0), ''), 0
+  WHERE coalesce((SELECT at FROM messages WHERE topic = ?2 || '' ORDER BY key DESC LIMIT 1), 0)
     <= (SELECT started_at FROM workers WHERE key = (SELECT max(key) FROM workers))
   UNION ALL SELECT (
     SELECT substr(topic, 1, {instr}(topic, ',')) FROM requests

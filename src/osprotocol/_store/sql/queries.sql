@@ -613,8 +613,11 @@ ORDER BY number LIMIT ?3;
 -- name: keep_parts
 INSERT INTO kept_parts (run, number, size, data) VALUES (?, ?, ?, ?);
 
+-- name: has_kept_parts
+SELECT number FROM kept_parts WHERE run = ? AND number >= ? ORDER BY number LIMIT 1;
+
 -- name: kept_sizes
-SELECT number, size FROM kept_parts WHERE run = ? AND number >= ? ORDER BY number;
+SELECT number, size FROM kept_parts WHERE run = ? ORDER BY number;
 
 -- name: kept_parts_after
 SELECT data FROM kept_parts WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
@@ -658,9 +661,6 @@ INSERT INTO large_uses (holder, digest) VALUES (?, ?) ON CONFLICT DO NOTHING;
 
 -- name: find_use
 SELECT digest FROM large_uses WHERE holder = ? AND digest = ?;
-
--- name: delete_uses
-DELETE FROM large_uses WHERE holder = ? RETURNING digest;
 
 -- name: delete_uses_of_messages
 DELETE FROM large_uses WHERE holder < 0 AND NOT EXISTS (SELECT 1 FROM messages WHERE key = -holder) RETURNING digest;
