@@ -66,8 +66,8 @@ def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
                     key = start(store, run, value)
                     if store.here.value(value[12:76]) != value.data:
                         missing.append(run)
-                    group = commit(store, partial(retention.delete, key=key, run=run, who=None))
-                    assert group.operations[0].error is None
+                    group = commit(store, partial(retention.delete, asked=[(store.here.load(key), None)]))
+                    assert group.operations[0].result == [None]
             except BaseException as error:  # noqa: BLE001 - told by the test
                 errors.append(error)
 

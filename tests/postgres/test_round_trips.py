@@ -1,0 +1,75 @@
+"""A batch costs a fixed number of round trips, whatever features its runs use."""
+
+import asyncio
+from collections import Counter
+
+import pytest
+
+from osprotocol._definition.hooks import start_hooks, step_hooks
+from osprotocol._postgres import heartbeat, listener
+from osprotocol._postgres.pipeline import Pipeline
+from osprotocol._postgres.queries import Queries
+from osprotocol.workflow import known_workflows
+from tests.lab.sim.crossings.features import FEATURES
+from tests.postgres.bursts import COVERED, SCENARIOS, Burst
+from tests.postgres.harness import PostgresHarness
+
+pytestmark = pytest.mark.postgres
+_OF_THE_CLOCK = ("ring", "horizon")
+"""The test's clock rings until all is calm, and the watermark follows in real time."""
+
+
+@pytest.fixture
+def trips(monkeypatch):
+    """The round trips of all connections, by the last query in each."""
+    counted, names, exchange, text_of = Counter(), {}, Pipeline.exchange, Queries.__getitem__
+
+    def named(self, query):
+        names[text_of(self, query)] = query[-70:]
+        return text_of(self, query)
+
+    def counting(self, statements):
+        sent = [names.get(sql, sql[:20]) for (sql, _), _, _ in statements]
+        if {*sent} - {*_OF_THE_CLOCK, "replan_if_grown"}:
+            counted["COMMIT" if "COMMIT" in sent else sent[-1]] += 1
+        return exchange(self, statements)
+
+    monkeypatch.setattr(Queries, "__getitem__", named)
+    monkeypatch.setattr(Pipeline, "exchange", counting)
+    for module, name in ((listener, "BEAT_S"), (listener, "_CHECK_EVERY_S"), (heartbeat, "_LATE_S")):
+        monkeypatch.setattr(module, name, 3_600.0)
+    return counted
+
+
+@pytest.fixture
+def trips_of(server, trips, tmp_path):
+    async def count(scenario, size):
+        registries = [(one, one.copy()) for one in (known_workflows(), start_hooks, step_hooks)]
+        burst = Burst(PostgresHarness(server.url, always_park=True), size, tmp_path)
+        known_workflows().clear()
+        try:
+            with burst.clock.hold():
+                await burst.connect(worker=False)
+                trips.clear()
+                await scenario(burst)
+                await burst.clock.settle()
+                return trips.copy()
+        finally:
+            await asyncio.gather(*(client.close() for client in burst.clients))
+            await burst.harness.end()
+            for registry, before in registries:
+                registry.clear()
+                registry.update(before)
+
+    return count
+
+
+def test_every_feature_of_the_simulation_is_counted():
+    assert set(FEATURES) - COVERED == {"event.busy_loop", "event.failed_commits"}  # faults, which send nothing
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
+    few, many = [await trips_of(SCENARIOS[name], size) for size in (10, 100)]
+    print("TRIPS", name, few.total(), many.total(), (many - few).most_common(3))
+    assert many.total() - few.total() < 45, str((many - few).most_common(6))
