@@ -8,7 +8,7 @@ import threading
 import psycopg
 import pytest
 
-from osprotocol import connect
+from osprotocol import Context, connect, current_step, step, workflow
 from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.replication import Replication
 from osprotocol.errors import StoreError
@@ -119,3 +119,72 @@ async def test_reads_behind_a_pooler_keep_their_snapshots(url, server):
         async with connect(url.replace(server.url, pooler.url), worker=False) as client:
             found = await asyncio.gather(*(client._engine.readers.read(read) for _ in range(100)))
             assert set(map(len, found)) == {1}
+
+
+@workflow(name="shared-reads.publishes")
+async def publishes(ctx: Context, number: int, size: int, waits: bool = False) -> str:
+    ctx.publish(number=number, size=size)
+    if waits:
+        await ctx.wait_for_approval("Go?")
+    return str(number).ljust(size)
+
+
+async def everything_in(items):
+    return [one async for one in items]
+
+
+async def test_a_hundred_reads_of_runs_take_the_trips_of_a_few(url, trips):
+    async def counted(reads):
+        trips.clear()
+        found = await asyncio.gather(*reads)
+        assert len(trips) <= 8
+        return found
+
+    async with connect(url) as worker:
+        started = await asyncio.gather(*(worker.start(publishes, number, 70_000) for number in range(100)))
+        results = await asyncio.gather(*(one.result() for one in started))
+    async with connect(url, worker=False) as client:
+        runs = await counted(client.get(one.id) for one in started)
+        assert [one["number"] for one in await counted(run.state() for run in runs)] == list(range(100))
+        assert await counted(run.result() for run in runs) == results
+        assert {one[-1].type for one in await counted(everything_in(run.events()) for run in runs)} == {"run.completed"}
+
+
+async def test_the_state_takes_one_trip_and_one_more_without_the_key(url, trips):
+    async with connect(url) as worker:
+        started = await worker.start(publishes, 1, 2, True)
+        await until(lambda: started.requests)
+    async with connect(url, worker=False) as client:
+        run = await client.get(started.id)
+        for expected in (1, 2):
+            trips.clear()
+            assert (await run.state(), len(trips)) == ({"number": 1, "size": 2}, expected)
+            client._engine._key_by_id.clear()
+
+
+@pytest.mark.parametrize("kind", ["stream", "parts"])
+async def test_a_hundred_followers_poll_together_and_get_the_last_part(url, trips, monkeypatch, kind):
+    monkeypatch.setattr("osprotocol._runtime.core.pools.parts._KEPT_S", 3_600)
+    go = asyncio.Event()
+
+    @step
+    async def answer(number: int) -> None:
+        current_step().send(number)
+        await go.wait()
+        current_step().send("last")
+
+    @workflow(name=f"shared-reads.{kind}")
+    async def chat(ctx: Context, number: int) -> None:
+        await ctx.step(answer, number)
+
+    async with connect(url) as worker, connect(url, worker=False) as client:
+        runs = await asyncio.gather(*(client.start(chat, number) for number in range(100)))
+        await until(lambda: worker._engine.store.here.rows("SELECT count(*) FROM parts") == [(100,)])
+        trips.clear()
+        streams = [getattr(run, kind)() for run in runs]
+        try:
+            assert [one.data for one in await asyncio.gather(*map(anext, streams))] == list(range(100))
+            assert len(trips) <= 8
+        finally:
+            go.set()
+        assert [rest[0].data for rest in await asyncio.gather(*map(everything_in, streams))] == 100 * ["last"]

@@ -26,7 +26,7 @@ from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
 from osprotocol._engine.views.large_values import read_parts
 from osprotocol._engine.views.lists import RequestPage, RunPage
-from osprotocol._engine.views.lookup import Find, find_request, find_run
+from osprotocol._engine.views.lookup import Find, find_key, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader, RunFollower
 from osprotocol._engine.views.queues import read_queues
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
@@ -54,6 +54,7 @@ from osprotocol._store import messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.published import read_state
+from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
@@ -224,7 +225,13 @@ class EmbeddedEngine:
     async def find(self, run_id: str) -> RunState:
         """Return the run with that id, which may be shortened."""
         self._check_open()
-        return self._cache_key(await self.readers.read_small(lambda reader: find_run(reader, run_id)))
+        return self._cache_key(await self.readers.read_small(lambda reader: find_run(reader, run_id), needs=()))
+
+    async def _read_run(self, run_id: str, read: Callable[[Reader, int], T], query: str, *arguments: object) -> T:
+        """Find a run and `read` with its key. With a cached key, one round trip also has the `query` of that read."""
+        self._check_open()
+        needs = [("load_run_by_id", (run_id,)), (query, (self._key_by_id.get(run_id, 0), *arguments))]
+        return await self.readers.read(lambda reader: read(reader, find_key(reader, run_id)), needs)
 
     def _cache_key(self, state: RunState) -> RunState:
         if state.idempotency_key is not None and not self.store.is_local:
@@ -393,7 +400,7 @@ class EmbeddedEngine:
         return await self._messenger.call(await self._key_of(run_id), run_id, call, timeout_s)
 
     async def state(self, run_id: str) -> bytes:
-        return await self.readers.read(partial(read_state, key=(await self.find(run_id)).key))
+        return await self._read_run(run_id, read_state, "published_events", ALL_ROWS)
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._yield_to_loop()
@@ -434,12 +441,12 @@ class EmbeddedEngine:
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
         if listener is None:
-            return await self.readers.read_small(partial(self._read_update, run_id))
+            return await self.readers.read_small(partial(self._read_update, run_id), needs=())
         # Add the listener before the read, so that it misses nothing in between.
         key = await self._key_of(run_id)
         stop, is_final = self.router.listeners.add(key, listener), True
         try:
-            update = await self.readers.read_small(partial(self._read_update, run_id))
+            update = await self.readers.read_small(partial(self._read_update, run_id), needs=())
             is_final = update.status.is_final
         finally:
             if is_final:
@@ -471,7 +478,7 @@ class EmbeddedEngine:
 
     async def find_request(self, request_id: str) -> Request:
         await self._yield_to_loop()
-        return await self.readers.read_small(lambda reader: find_request(reader, request_id))
+        return await self.readers.read_small(lambda reader: find_request(reader, request_id), needs=())
 
     def recent_logs(self, run_id: str) -> list[str]:
         self._check_open()
@@ -480,8 +487,8 @@ class EmbeddedEngine:
         return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
-        key = (await self.find(run_id)).key
-        return await self.readers.read(lambda reader: listing.log_lines(reader, key, after, limit))
+        read = partial(listing.log_lines, after=after, limit=limit)
+        return await self._read_run(run_id, read, "logs_of_run", after, max(limit, 0))
 
     async def steps(self, run_id: str) -> list[StepRecord]:
         run = await self.find(run_id)
@@ -498,13 +505,13 @@ class EmbeddedEngine:
         try:
             while True:
                 waiting.clear()
-                found = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_AT_ONCE))
+                found = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_AT_ONCE), needs=())
                 for event in found:
                     yield event
                 if len(found) == _EVENTS_AT_ONCE:
                     await asyncio.sleep(0)  # or reading a long history would block the event loop
                 if key is not None and not found:
-                    state = await self.readers.read_small(lambda reader: reader.load(key))
+                    state = await self.readers.read_small(lambda reader: reader.load(key), needs=())
                     if state is None:
                         raise RunNotFoundError(run_id or "")
                     if state.is_final and cursor.after >= state.event:
@@ -521,7 +528,7 @@ class EmbeddedEngine:
         self._check_open()
         if limit < 0:
             return await self.readers.read(lambda reader: listing.newest_events(reader, key, -limit))
-        return await self.readers.read(lambda reader: listing.events_after(reader, key, after, limit, {}))
+        return await self.readers.read(lambda reader: listing.events_after(reader, key, after, limit, {}), needs=())
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         key = (await self.find(run_id)).key
@@ -548,7 +555,7 @@ class EmbeddedEngine:
     async def whole(self, holder: Holder) -> Holder:
         if not whole_bytes(holder):
             return holder
-        return await self.readers.read(lambda reader: with_whole_value(reader, holder))
+        return await self.readers.read(lambda reader: with_whole_value(reader, holder), needs=())
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         async for part in read_parts(self.readers, await self.find(run_id), digest):

@@ -106,10 +106,6 @@ class PostgresReader(Reader):
         self._has_read = self._in_snapshot
         return found
 
-    @property
-    def is_connected(self) -> bool:
-        return self._reader is not None and not self._reader.is_lost
-
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, since PostgreSQL stores no invalid text. Within a snapshot, results are cached."""
         rows = self.rows(query, arguments)
@@ -139,7 +135,7 @@ class PostgresReader(Reader):
         """Run the queries in the block against one snapshot. The first of `_IN_ORDER` moves on to a newer one."""
         self._check()
         with self._in_use, translated(self._shown):
-            self._in_snapshot, self.must_confirm, self.is_shared, self._as_of = True, False, False, None
+            self._in_snapshot, self.must_confirm, self._as_of = True, False, None
             try:
                 yield
             finally:

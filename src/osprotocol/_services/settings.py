@@ -15,7 +15,7 @@ class Settings:
 
     async def get(self, name: str) -> str | None:
         """Return the value of a setting, or None."""
-        return await self._database.read_small(lambda reader: read_setting(reader.query, name))
+        return await self._database.read_small(lambda reader: read_setting(reader.query, name), needs=())
 
     async def set(self, name: str, value: str, *, only_new: bool = False) -> str:
         """Store a setting and return its value. With `only_new`, an existing value is kept and returned."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
 from osprotocol._store.interface import Reader, Store
+from osprotocol._store.reader import Need
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
@@ -47,13 +48,13 @@ class Database:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
         return await self._readers.read(query)
 
-    async def read_small(self, query: Callable[[Reader], T]) -> T:
+    async def read_small(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
         """Run a function that reads a few rows: on the event loop where that takes microseconds, else as `read`."""
-        return await self._readers.read_small(query)
+        return await self._readers.read_small(query, needs)
 
     async def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
         """Return the rows of a named query that reads a few rows."""
-        return await self._readers.read_small(lambda reader: reader.rows(query, arguments))
+        return await self._readers.read_small(lambda reader: reader.rows(query, arguments), needs=())
 
     async def write(self, change: Callable[[Transaction], T]) -> T:
         """Run a function in a transaction, as the caller's `acting` person, and wait until it is synced.

@@ -19,15 +19,15 @@ PUBLISHED = "state.published"
 
 def published_events(rows: Callable[..., list[tuple[Any, ...]]], key: int, before: int = ALL_ROWS) -> list[Event]:
     """Return the stored events that made up a run's state before an event, by name."""
-    numbers = reversed(rows("published_events", key, before))
-    return [event_in_journal_row(row) for (number,) in numbers for row in rows("events_of_run", key, number - 1, 1)]
+    return sorted(map(event_in_journal_row, rows("published_events", key, before)), key=lambda one: one.name or "")
 
 
 def read_state(reader: Reader, key: int) -> bytes:
     """Return a run's state as a JSON object. Its annex has the notes of the values, and marks their secrets."""
     fields, notes, secrets = [], {}, {}
-    for event in reader.durable(published_events(reader.query, key)):
-        large = large_value_in(event.value or "")
+    events = [(one, large_value_in(one.value or "")) for one in reader.durable(published_events(reader.query, key))]
+    reader.prefetch("value_parts", (large[:1] for _, large in events if large))
+    for event, large in events:
         text = str(value_in(event.value or "", "value")) if large is None else reader.value(large[0]).decode()
         fields.append(f"{encode(event.name)}:{text.rstrip()}")
         if found := notes_in(text):

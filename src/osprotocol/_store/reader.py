@@ -21,6 +21,7 @@ Need = tuple[str, tuple[Any, ...]]
 """A query and its arguments."""
 
 T = TypeVar("T")
+K = TypeVar("K")
 
 
 class Unfetched(BaseException):
@@ -36,11 +37,6 @@ class Reader(ABC):
     """Whether a query that would take a round trip raises `Unfetched` instead."""
     must_confirm = False
     """Whether the end of this snapshot may wait for a standby."""
-
-    @property
-    def is_connected(self) -> bool:
-        """Whether the database still answers, so that an error was a query's own."""
-        return True
 
     def require_durable(self) -> None:  # noqa: B027 - a file has no standby
         """Let this snapshot end only when its rows would survive a failover: an answer or an effect rests on them."""
@@ -77,6 +73,33 @@ class Reader(ABC):
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
         """`fetch` one query for many arguments. Return all its rows; none where that fetches nothing."""
         return []
+
+    def together(self, read: Callable[[K], T], items: Sequence[K], rounds: int) -> dict[int, T]:
+        """Read items in shared round trips. Return, by index, the results of those that finish within `rounds`.
+
+        A query that is not fetched interrupts `read`, which starts again after the next trip. So it must change
+        nothing before its last query.
+        """
+        found, was_shared = dict[int, T](), self.is_shared
+        for left in reversed(range(rounds)):
+            needs: list[Need] = []
+            for index in [one for one in range(len(items)) if one not in found]:
+                self.is_shared = was_shared or len(items) > 1
+                try:
+                    found[index] = read(items[index])
+                except Unfetched as unfetched:
+                    needs += unfetched.args
+                finally:
+                    self.is_shared = was_shared
+            if not needs or not left:
+                break
+            self.fetch(needs)
+        return found
+
+    def map(self, read: Callable[[K], T], items: Sequence[K]) -> list[T]:
+        """As `together`, and finish the other items one by one."""
+        found = self.together(read, items, rounds=20)
+        return [found[index] if index in found else read(item) for index, item in enumerate(items)]
 
     def with_requests(self, row: tuple[Any, ...]) -> RunState:
         """Return the state in a row of ``runs``, with its open requests."""

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from osprotocol._store.interface import Reader, Store
-from osprotocol._store.reader import Need, Unfetched
+from osprotocol._store.reader import Need
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol.errors import EngineClosedError, OSProtocolError
@@ -21,15 +21,13 @@ _MOST = 4
 _MOST_BATCHES = 2
 _ROUNDS = 8
 """A shared read that takes more round trips starts again alone, so that it delays no others."""
-_Batch = dict[asyncio.Future[Any], tuple[Callable[[Reader], Any], Sequence[Need]]]
 
 
 class ReaderPool:
     """Runs the reads of one event loop: at most `_MOST` at once, and the others in order.
 
-    On a server, concurrent reads that give `needs` share a snapshot and its round trips. The first trip fetches all
-    their needs. A function that asks for another query is interrupted, and called again after the next trip. So it
-    must be small, and change nothing before its last query.
+    On a server, concurrent reads that give `needs` share a snapshot, under the rule of `Reader.together`. They must be
+    small. The needs are the queries that are known beforehand, if any.
 
     Args:
         store: opens one connection for each concurrent read.
@@ -42,7 +40,7 @@ class ReaderPool:
         self._own = threading.local()
         self._free: list[Reader] = []
         self._pending: set[asyncio.Future[Any]] = set()
-        self._waiting: _Batch = {}
+        self._waiting: dict[asyncio.Future[Any], tuple[Callable[[Reader], Any], Sequence[Need]]] = {}
         self._batches: set[object] = set()
         self._closed = False
         self._errors = ErrorLog()
@@ -119,27 +117,38 @@ class ReaderPool:
         if self._closed or not self._waiting or len(self._batches) == _MOST_BATCHES:
             return
         batch, self._waiting, loop = self._waiting, {}, asyncio.get_running_loop()
-        outcomes: dict[asyncio.Future[Any], tuple[Any, Exception | None, bool]] = {}
-        token = loop.create_future()
+        outcomes: dict[asyncio.Future[Any], tuple[Any, Exception | None]] = {}
+        durable, token = set[object](), loop.create_future()
         self._batches.add(token)
 
-        def read(reader: Reader) -> None:
-            outcomes.update(_read_together(reader, batch))
-            reader.must_confirm = any(must_confirm for _, _, must_confirm in outcomes.values())
-            if reader.must_confirm:  # only those that asked for it wait for a standby
-                loop.call_soon_threadsafe(settle, [one for one in batch if one not in outcomes or not outcomes[one][2]])
+        def read_one(reader: Reader, future: asyncio.Future[Any]) -> None:
+            (query, needs), reader.must_confirm = batch[future], False
+            try:
+                reader.fetch(needs)
+                outcomes[future] = query(reader), None
+                if reader.must_confirm:
+                    durable.add(future)
+            except Exception as error:  # noqa: BLE001 - it is passed to the caller
+                outcomes[future] = None, error
 
-        def settle(futures: list[asyncio.Future[Any]], error: Exception | None = None) -> None:
+        def read(reader: Reader) -> None:
+            with suppress(OSProtocolError):  # the unfinished reads run alone, so that each gets its own error
+                reader.together(lambda one: None if one.done() else read_one(reader, one), list(batch), _ROUNDS)
+            reader.must_confirm = bool(durable)
+            if durable:  # the others do not wait for a standby
+                loop.call_soon_threadsafe(settle, [one for one in batch if one not in durable], None)
+
+        def settle(futures: list[asyncio.Future[Any]], error: Exception | None) -> None:
             for future in futures:
                 query, _ = batch.pop(future)
-                if error is not None or future in outcomes:
-                    self._resolve(future, *(outcomes.pop(future)[:2] if error is None else (None, error)))
+                if future in outcomes:
+                    self._resolve(future, *(outcomes.pop(future) if error is None else (None, error)))
                 elif not future.done():
                     self._start_alone(query, future)
             self._batches.discard(token)
             self._start_batch()
 
-        self._threads.do(partial(self._read, read, token), lambda outcome: settle(list(batch), outcome[1]))
+        self._threads.do(lambda: self._read(read, token), lambda outcome: settle(list(batch), outcome[1]))
 
     def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
         """Run a read on a thread with its own connection. It is aborted once nothing awaits it."""
@@ -185,28 +194,3 @@ class ReaderPool:
             if not future.done():
                 future.set_exception(EngineClosedError())
         await self._threads.close()
-
-
-def _read_together(
-    reader: Reader, batch: _Batch
-) -> Iterator[tuple[asyncio.Future[Any], tuple[Any, Exception | None, bool]]]:
-    """Yield the result or error of each read, and whether it must be durable. Leave out those that must run alone."""
-    needs_by_read = {future: needs for future, (_, needs) in batch.items()}
-    for _ in range(_ROUNDS):
-        reader.is_shared = False
-        try:
-            reader.fetch(need for future, needs in needs_by_read.items() if not future.done() for need in needs)
-        except OSProtocolError:
-            if reader.is_connected and len(batch) > 1:
-                return  # alone, only the read that has caused the error gets it
-            raise
-        futures, needs_by_read = [one for one in needs_by_read if not one.done()], {}
-        for future in futures:
-            reader.is_shared, reader.must_confirm = len(batch) > 1, False
-            try:
-                yield future, (batch[future][0](reader), None, reader.must_confirm)
-            except Unfetched as unfetched:
-                if unfetched.args:
-                    needs_by_read[future] = unfetched.args
-            except Exception as error:  # noqa: BLE001 - it is passed to the caller
-                yield future, (None, error, False)

@@ -15,10 +15,10 @@ from osprotocol.errors import CorruptDatabaseError, ValueNotFoundError
 
 async def read_parts(readers: ReaderPool, run: RunState, digest: str) -> AsyncIterator[bytes]:
     """Yield the JSON of a value part by part, and check it against its digest."""
-    if not await readers.read_small(lambda reader: reader.rows("find_use", (run.key, digest))):
+    if not await readers.read_small(lambda reader: reader.rows("find_use", (run.key, digest)), needs=()):
         raise ValueNotFoundError(run.id, digest)
     number, read = 0, sha256()
-    while (found := await readers.read(partial(_read_part, digest, number))) is not None:
+    while (found := await readers.read(partial(_read_part, digest, number), needs=())) is not None:
         read.update(found)
         yield found
         number += 1

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._engine.views.arguments import Arguments
 from osprotocol._engine.views.inbox_index import Inbox, inboxes_for, is_indexed
-from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in, wire_request
+from osprotocol._engine.views.snapshots import snapshot_in, wire_request
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
@@ -131,9 +131,10 @@ class RunPage:
             row for row in found if not self._is_searching or self._arguments.match(reader, *_key_and_name(row))
         )
         found = list(islice(matching, left))
-        prefetch_snapshots(reader, [RunState(*row) for row in found])
-        for row, excerpt in zip(found, self._arguments.excerpts(reader, [*map(_key_and_name, found)]), strict=True):
-            self._found.append((row[_KEY], _shown_run(reader, row).model_copy(update={"excerpt": excerpt})))
+        runs = reader.map(lambda row: _shown_run(reader, row), found)
+        excerpts = self._arguments.excerpts(reader, [*map(_key_and_name, found)])
+        for row, run, excerpt in zip(found, runs, excerpts, strict=True):
+            self._found.append((row[_KEY], run.model_copy(update={"excerpt": excerpt})))
         is_whole = len(rows) < most
         if self._oldest_first:
             self._after = last if is_whole else rows[-1][_KEY]

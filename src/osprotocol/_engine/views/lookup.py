@@ -8,7 +8,7 @@ from osprotocol._engine.views.snapshots import wire_request
 from osprotocol._foundation.ids import typed_id
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.interface import Reader
-from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS
+from osprotocol._store.transaction import RUN_KEY
 from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol.request import Request
 
@@ -32,17 +32,22 @@ def find_run(reader: Reader, run_id: str) -> RunState:
     return found
 
 
+def find_key(reader: Reader, run_id: str) -> int:
+    """Return the key of `find_run`, without a round trip for the run's requests."""
+    rows = reader.prefetch("load_run_by_id", [(run_id,)])
+    return int(rows[0][RUN_KEY]) if rows else find_run(reader, run_id).key
+
+
 def find_each(reader: Reader, names: Sequence[str], find: Find) -> dict[str, RunState | OSProtocolError]:
     """Return the run, or the error of `find`, for each id or prefix."""
-    rows = reader.prefetch("load_run_by_id", ((typed_id(name),) for name in names if name.isalnum()))
-    reader.prefetch("open_requests", ((row[RUN_KEY], None) for row in rows if row[RUN_OPEN_REQUESTS]))
-    found: dict[str, RunState | OSProtocolError] = {}
-    for name in names:
+
+    def find_or_error(name: str) -> RunState | OSProtocolError:
         try:
-            found[name] = find(reader, typed_id(name))
+            return find(reader, typed_id(name))
         except OSProtocolError as error:
-            found[name] = error
-    return found
+            return error
+
+    return dict(zip(names, reader.map(find_or_error, names), strict=True))
 
 
 def find_request(reader: Reader, request_id: str) -> Request:

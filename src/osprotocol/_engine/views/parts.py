@@ -10,7 +10,8 @@ from typing import Any, Generic, TypeVar
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import NUMBERS, LiveParts
-from osprotocol._store.interface import Reader, Store
+from osprotocol._store.interface import Store
+from osprotocol._store.reader import Need, Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.json import decode
 from osprotocol.engine import Listener, Update
@@ -41,14 +42,15 @@ class RunFollower(ABC, Generic[T]):
 
     @abstractmethod
     def read(self, reader: Reader) -> list[T]:
-        """Return what is new since the last call."""
+        """Return what is new since the last call. It follows the rule of `Reader.together`."""
 
-    def load(self, reader: Reader) -> RunState:
-        """Return the run's state. Call it first: when the run has ended, all of its parts are there.
+    def load(self, reader: Reader, *needs: Need) -> RunState:
+        """Return the run's state, and fetch `needs`. Call it first: when the run has ended, all its parts are there.
 
         Raises:
             RunNotFoundError: the run was deleted.
         """
+        reader.fetch([("load_run", (self.key,)), ("open_requests", (self.key, None)), *needs])
         state = reader.load(self.key)
         if state is None or state.id != self.run_id:
             raise RunNotFoundError(self.run_id)
@@ -75,7 +77,7 @@ class RunFollower(ABC, Generic[T]):
             while not self.is_over:
                 check_open()
                 self._wakeup.clear()
-                found = await readers.read_small(self.read)
+                found = await readers.read_small(self.read, needs=())
                 if found or not self.has_more:
                     yield found
                 if found or self.has_more:
@@ -101,12 +103,12 @@ class PartsReader(RunFollower[Part]):
         self._open: dict[str, tuple[Part, int]] = {}
 
     def read(self, reader: Reader) -> list[Part]:
-        state = self.load(reader)
+        state = self.load(reader, ("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE)))
         held_since = (state.epoch + (state.owner is None)) * NUMBERS
         is_rewound = self._last >= (state.epoch + 1) * NUMBERS  # a failover has lost the claim
         if self._ended_before is None or is_rewound:
-            self._last = held_since - 1
             self._ended_before = dict(reader.rows("ended_parts", (self.key,)))
+            self._last = held_since - 1
         rows = reader.rows("parts_of_run", (self.key, self._last, _ROWS_AT_ONCE))
         found = [part for row in rows for part in self._take(*row)]
         self.has_more = len(rows) == _ROWS_AT_ONCE

@@ -18,7 +18,6 @@ from osprotocol._runtime.versions import Peer, jammed_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import run_of_row
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
 from osprotocol.errors import CorruptDatabaseError
@@ -61,7 +60,7 @@ class StoredUpdate(Update):
     async def preload(self, readers: ReaderPool) -> None:
         """Read and cache the snapshot off the event loop, which a server that hangs would block."""
         if self._kept is None and not self.is_damaged:
-            self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self._state).read())
+            self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self._state).read(), needs=())
 
     def read(self) -> RunSnapshot:
         if self._kept is not None:
@@ -108,6 +107,9 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
 
 def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
     """Return the snapshot of a run, with its worker and why it may be stuck; of a damaged run, what is readable."""
+    if admission.is_queued(state):
+        holders = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
+        reader.fetch([*holders, ("count_before", _place_of(state)), ("pauses", ())])
     try:
         return snapshot_of(
             state,
@@ -117,19 +119,6 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
         )
     except CorruptDatabaseError:
         return damaged_run(state)
-
-
-def prefetch_snapshots(reader: Reader, states: Sequence[RunState]) -> None:
-    """Read in a few round trips what `snapshot_in` needs for most runs."""
-    reader.prefetch("count_before", map(_place_of, filter(admission.is_queued, states)))
-    holders = reader.prefetch("places", ((one.line, 1) for one in states if admission.is_queued(one)))
-    held = [run_of_row(row) for row in reader.prefetch("load_run", ((key,) for key, _ in holders))]
-    reader.prefetch("open_requests", ((one.key, None) for one in (*states, *held) if one.open_requests))
-    reader.prefetch("holder_without_children", ((one.line,) for one in states if admission.is_queued(one)))
-    for query in ("requests_of_waiting_children", "waiting_children"):
-        reader.prefetch(query, ((one.key,) for one in states if one.children_waiting))
-    children = reader.prefetch("awaited_children", ((one.key,) for one in states if one.children_moving))
-    reader.prefetch("load_run", children[: 5 * len(states)])  # the search for a deadlock seldom needs more
 
 
 def _place_of(state: RunState) -> tuple[object, ...]:

@@ -99,10 +99,11 @@ class StreamReader(RunFollower[StreamItem | Event]):
         self._is_past_known = not self._after.number
 
     def read(self, reader: Reader) -> list[StreamItem | Event]:
-        state = self.load(reader)
+        of_events = "stream_events", (self.key, self._event, _EVENTS_AT_ONCE)
+        of_parts = "stream_parts", (self.key, self._number, _ROWS_AT_ONCE)
+        state = self.load(reader, of_events, of_parts)
         # Events first: all parts that precede one of them are stored by then.
-        events = deque(reader.rows_for_display("stream_events", (self.key, self._event, _EVENTS_AT_ONCE)))
-        rows = reader.rows("stream_parts", (self.key, self._number, _ROWS_AT_ONCE))
+        events, rows = deque(reader.rows_for_display(*of_events)), reader.rows(*of_parts)
         self.has_more = len(events) == _EVENTS_AT_ONCE or len(rows) == _ROWS_AT_ONCE
         found: list[StreamItem | Event] = []
         for segment in _segments(rows):

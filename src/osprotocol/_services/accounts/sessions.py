@@ -68,7 +68,7 @@ class Sessions:
         row = await self._find_row(hashed, self._database.clock.now())
         if row is None:
             return None
-        user = await self._database.read_small(lambda reader: enabled_user(reader.query, row.user_key))
+        user = await self._database.read_small(lambda reader: enabled_user(reader.query, row.user_key), needs=())
         if user is None:
             return None
         return BrowserSession(hashed, user, *map(to_datetime, (row.created_at, row.seen_at, row.expires_at)))

@@ -512,7 +512,9 @@ WITH RECURSIVE newest(number) AS (
     AND j.name < (SELECT k.name FROM journal k WHERE k.run = ?1 AND k.number = newest.number)
     ORDER BY j.name DESC, j.number DESC LIMIT 1
   ) FROM newest WHERE number IS NOT NULL
-) SELECT number FROM newest WHERE number IS NOT NULL;
+) SELECT id, run, number, at, type, status, position, name, digest, started_at, value, title, checksum FROM journal
+WHERE number /* probed */ IN (SELECT number FROM newest)
+AND run = ?1;
 
 -- name: oldest_message
 SELECT at FROM messages WHERE key > 0 ORDER BY key LIMIT 1;

@@ -17,7 +17,8 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.lookup import find_each, find_run
-from osprotocol._engine.views.snapshots import StoredUpdate, prefetch_snapshots, snapshot_in
+from osprotocol._engine.views.parts import PartsReader
+from osprotocol._engine.views.snapshots import StoredUpdate, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
@@ -153,7 +154,8 @@ class ScopedEngine:
 
     async def state(self, run_id: str) -> bytes:
         """Return what a visible run has published, redacted."""
-        data = await self._engine.state((await self.get(run_id)).run_id)
+        run_id = check_id(typed_id(run_id)) if self._who.workflows is None else (await self.get(run_id)).run_id
+        data = await self._engine.state(run_id)
         return redact_json(data, fully=self._fully, schema=notes_in(data).get(SECRETS))
 
     def recent_logs(self, run_id: str) -> list[str]:
@@ -205,17 +207,26 @@ class ScopedEngine:
         return visible
 
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
-        """Yield a run's parts, redacted. Consecutive text parts of a step are redacted as one text."""
+        """Yield a run's parts, redacted."""
+        async with aclosing(self.part_batches(run_id)) as batches:
+            async for batch in batches:
+                for part in batch:
+                    yield part
+
+    async def part_batches(self, run_id: str) -> AsyncGenerator[list[Part]]:
+        """Yield the parts of each read. Consecutive text parts of a step are redacted as one text."""
         redactor_by_key: dict[str, PieceRedactor] = {}
-        async with aclosing(cast("AsyncGenerator[Part]", self._engine.parts(run_id))) as parts:
-            async for part in parts:
-                visible = redact_model(part, fully=self._fully)
-                if part.ended:
-                    redactor_by_key.pop(part.key, None)
-                elif isinstance(part.data, str):
-                    text = redactor_by_key.setdefault(part.key, PieceRedactor(fully=self._fully)).add(part.data)
-                    visible = visible.model_copy(update={"data": text})
-                yield visible
+        async with aclosing(self._engine.follow(PartsReader(await self._engine.find(run_id)))) as batches:
+            async for batch in batches:
+                visible = [redact_model(part, fully=self._fully) for part in batch]
+                for at, part in enumerate(batch):
+                    if part.ended:
+                        redactor_by_key.pop(part.key, None)
+                    elif isinstance(part.data, str):
+                        text = redactor_by_key.setdefault(part.key, PieceRedactor(fully=self._fully)).add(part.data)
+                        visible[at] = visible[at].model_copy(update={"data": text})
+                if visible:
+                    yield visible
 
     async def stream_items(self, run_id: str, after: str | None) -> AsyncGenerator[list[StreamItem]]:
         """Yield the batches of a run's stream, scoped and redacted."""
@@ -324,8 +335,7 @@ class ScopedEngine:
         def read(reader: Reader) -> dict[str, RunSnapshot]:
             found = find_each(reader, run_ids, self._find_visible)
             states = {name: one for name, one in found.items() if isinstance(one, RunState)}
-            prefetch_snapshots(reader, list(states.values()))
-            return {name: snapshot_in(reader, state) for name, state in states.items()}
+            return dict(reader.map(lambda name: (name, snapshot_in(reader, states[name])), list(states)))
 
         runs = await self._engine.readers.read(read)
         return {name: redact_model(await self._scope.run(run), fully=self._fully) for name, run in runs.items()}

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import aclosing
 from operator import attrgetter
-from typing import Any
+from typing import Any, cast
 
 from starlette.background import BackgroundTask
 from starlette.responses import Response
@@ -21,6 +21,7 @@ from osprotocol.engine import Engine
 from osprotocol.errors import OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.server.auth.permissions import sees_redacted
+from osprotocol.server.auth.scoped_engine import ScopedEngine
 from osprotocol.server.streaming.frames import (
     HEARTBEAT,
     MEDIA_TYPE,
@@ -135,9 +136,9 @@ class EventStream(Response):
     async def _send_parts(self, run_id: str, send: Send) -> None:
         """Send the parts that the run's steps emit, at the client's pace; those that it is too slow for are dropped."""
         try:
-            async for part in self._engine.parts(run_id):
-                self._hub.sent += 1
-                await self._send(send, part_frame(part))
+            async for parts in cast(ScopedEngine, self._engine).part_batches(run_id):
+                self._hub.sent += len(parts)
+                await self._send(send, b"".join(map(part_frame, parts)))  # each chunk costs a check of the rights
         except RunNotFoundError:
             pass  # the run was deleted; the events report that
         except Exception as error:  # noqa: BLE001 - nobody awaits this task
