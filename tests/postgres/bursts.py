@@ -7,16 +7,20 @@ import random
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 from osprotocol import Context, Limit, Retry, around_step, current_step, on_start, step, task, workflow
+from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.restore import mark_as_backup
+from osprotocol.testing import connect
 from tests.lab.sim.crossings.features import FEATURES
-from tests.lab.sim.crossings.operations import KINDS, Chapter, draw_work
+from tests.lab.sim.crossings.operations import _IMMEDIATE, KINDS, Chapter, draw_work
 from tests.lab.sim.crossings.options import OPTIONS, Draw
 from tests.lab.sim.crossings.release import HOOKS, IN_STEPS
+from tests.postgres.clock import SharedClock
 from tests.postgres.harness import SharedClient
 
 SCENARIOS = {}
@@ -52,14 +56,19 @@ class DrawAll(Draw):
 class Burst:
     """A client, a worker that parks every run that waits, and `size` of everything."""
 
-    def __init__(self, harness, size, folder):
-        self.harness, self.size, self.folder, self.clock = harness, size, folder, harness._clock
-        self.clients = []
+    def __init__(self, url, size, folder):
+        self.url, self.size, self.folder, self.clock = url, size, folder, SharedClock()
+        self.clients, self.parks, self._ids = [], True, Ids(0)
 
-    async def connect(self, **settings):
-        shared = {"beside": self.clients[0]} if self.clients else {"clock": self.clock}
-        self.clients.append(self.harness._made(SharedClient, concurrency=1_000, **shared, **settings))
-        return await self.clients[-1].open()
+    async def connect(self, *, worker=True):
+        made = connect(worker=worker, concurrency=1_000, always_park=self.parks)
+        client = SharedClient(clock=self.clock, people=made.people, ids=self._ids, path=Path(), settings=made._settings)
+        client.url = self.url
+        self.clients.append(client)
+        await client.open()
+        for watcher in client._serving:  # the scripted people, who read each request
+            watcher.cancel()
+        return client
 
     async def open(self):
         """Start the worker, now that the code is defined, and return the client."""
@@ -87,7 +96,7 @@ class Burst:
                 return
             requests = [one async for one in self.client.requests()] if answers else []
             await (self.each(self._answer, requests) if requests else self.pass_time())
-        raise AssertionError(f"the runs do not end: {runs[0].waiting_on}")
+        raise AssertionError(f"the runs do not end: {next(run.snapshot for run in runs if not run.status.is_final)}")
 
     async def _answer(self, request):
         run, by = await self.client.get(request.run_id), "bob" if request.responses else "ann"
@@ -156,7 +165,8 @@ async def options(burst, owner, given):
     flow = define(function, decorator, **(given if owner in ("task", "workflow") else {}))
 
     def start(fails, number):
-        own = flow.with_options(**given | {"key": f"{fails} {number}"}) if owner == "start" else flow
+        named = {name: given[name] for name in given.keys() - {"options", "key"}}
+        own = flow.with_options(given["options"], **named, key=f"{fails} {number}") if owner == "start" else flow
         return burst.client.start(own, number, fails)
 
     await burst.open()
@@ -184,6 +194,7 @@ async def timeouts(burst, action):
 
 
 _PROGRAMS = {kind: [draw_work(DrawAll(0), kind)] for kind in KINDS}
+_PROGRAMS["step"] += [one for kind in _IMMEDIATE for one in _PROGRAMS.pop(kind)]
 _PROGRAMS["map"].append(draw_work(DrawAll(0), "map", finishes=True))
 
 
@@ -241,7 +252,7 @@ async def rejection(burst, make):
     for action in (lambda run: run.retry(), lambda run: run.retry(again=True), lambda run: run.fork()):
         await burst.finish(await burst.each(action, runs))
     await burst.pass_time()
-    assert await burst.client.prune(timedelta(seconds=1)) >= 4 * burst.size
+    assert await burst.client.prune(older_than=timedelta(seconds=1)) >= 4 * burst.size
 
 
 @scenario("run.pause", "run.resume", "run.cancel", "run.cancel.graceful", "client.delete", **_FLOWS)
@@ -335,7 +346,7 @@ async def schedules(burst):
     await burst.pass_time(60)
     await burst.each(lambda one: one.delete(), made)
     await burst.pass_time()
-    assert await client.prune(timedelta(seconds=1)) >= 2 * burst.size
+    assert await client.prune(older_than=timedelta(seconds=1)) >= 2 * burst.size
 
 
 @scenario(
@@ -343,7 +354,7 @@ async def schedules(burst):
 )
 async def new_worker(burst, how):
     flow = define(signature)
-    burst.harness._always_park = False
+    burst.parks = False
     client = await burst.open()
     runs, [worker] = await burst.start(flow), await client.workers()
     if how == "crash":

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from unittest.mock import patch
 
 import pytest
 
@@ -12,7 +13,7 @@ from osprotocol._postgres.queries import Queries
 from osprotocol.workflow import known_workflows
 from tests.lab.sim.crossings.features import FEATURES
 from tests.postgres.bursts import COVERED, SCENARIOS, Burst
-from tests.postgres.harness import PostgresHarness
+from tests.postgres.harness import empty_databases
 
 pytestmark = pytest.mark.postgres
 _OF_THE_CLOCK = ("ring", "horizon")
@@ -31,7 +32,7 @@ def trips(monkeypatch):
     def counting(self, statements):
         sent = [names.get(sql, sql[:20]) for (sql, _), _, _ in statements]
         if {*sent} - {*_OF_THE_CLOCK, "replan_if_grown"}:
-            counted["COMMIT" if "COMMIT" in sent else sent[-1]] += 1
+            counted["COMMIT" if "COMMIT" in sent else sent[-1] + __import__("short").where()] += 1
         return exchange(self, statements)
 
     monkeypatch.setattr(Queries, "__getitem__", named)
@@ -41,25 +42,30 @@ def trips(monkeypatch):
     return counted
 
 
+@pytest.fixture(scope="module")
+def database(server):
+    return empty_databases(server.url)
+
+
 @pytest.fixture
-def trips_of(server, trips, tmp_path):
+def trips_of(database, trips, tmp_path):
     async def count(scenario, size):
-        registries = [(one, one.copy()) for one in (known_workflows(), start_hooks, step_hooks)]
-        burst = Burst(PostgresHarness(server.url, always_park=True), size, tmp_path)
-        known_workflows().clear()
-        try:
-            with burst.clock.hold():
-                await burst.connect(worker=False)
-                trips.clear()
-                await scenario(burst)
-                await burst.clock.settle()
-                return trips.copy()
-        finally:
-            await asyncio.gather(*(client.close() for client in burst.clients))
-            await burst.harness.end()
-            for registry, before in registries:
-                registry.clear()
-                registry.update(before)
+        with (
+            database() as url,
+            patch.dict(known_workflows(), clear=True),
+            patch.dict(start_hooks),
+            patch.dict(step_hooks),
+        ):
+            burst = Burst(url, size, tmp_path)
+            try:
+                with burst.clock.hold():
+                    await burst.connect(worker=False)
+                    trips.clear()
+                    await scenario(burst)
+                    await burst.clock.settle()
+                    return trips.copy()
+            finally:
+                await asyncio.gather(*(client.close() for client in burst.clients))
 
     return count
 

@@ -36,5 +36,5 @@ async def test_an_id_of_a_release_counts_once_for_its_key_only(url):
 async def test_a_process_of_a_release_recognizes_a_new_id(url):
     async with connect(url, worker=False) as client:
         await client.send("word", "three", key="tally", id="m3")
-        row = '["word","m3"]', '["word","tally"]', '"three"', "ann", 0, None
-        assert await client._engine.writer.execute(lambda transaction: transaction.rows("add_message", *row)) == []
+        its_id, topic = '["word","m3"]', '["word","tally"]'  # the release relies on the unique column alone
+        assert client._engine.store.here.query("sent_call", its_id, its_id, topic)

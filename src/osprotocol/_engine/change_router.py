@@ -154,7 +154,7 @@ class ChangeRouter(Interest):
                 else:
                     self._rewind(key, Change(state, []))
 
-        self._worker.readers.read_later(load, tell)
+        self._worker.readers.read_later(load, tell, needs=[("load_run", (key,)) for key in keys])
 
     def _pick_up_work(self) -> None:
         """Act on the timers and ready runs that other processes have reported."""
@@ -174,15 +174,16 @@ class ChangeRouter(Interest):
         watched = list(self.listeners)
 
         def find_deleted(reader: Reader) -> list[int]:
-            reader.fetch(("load_run", (key,)) for key in watched)
-            return [key for key in watched if not reader.query("load_run", key)]
+            return [key for key in watched if not reader.query("named_run", key)]
 
         def end_listeners(deleted: list[int] | None, error: BaseException | None) -> None:
             for key in deleted or ():
                 self.listeners.end(key)
 
         if watched:
-            self._worker.readers.read_later(find_deleted, end_listeners)
+            self._worker.readers.read_later(
+                find_deleted, end_listeners, needs=[("named_run", (key,)) for key in watched]
+            )
 
     def close(self) -> None:
         """Wake all subscribers and end all listeners, because the engine has closed."""

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import new_code
@@ -21,7 +21,7 @@ from osprotocol._store import message_scope, messages
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import Grouped, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode, encode
@@ -30,6 +30,9 @@ from osprotocol.engine import Acting, Message, Update, acting
 from osprotocol.errors import CallError, RunNotFoundError
 
 T = TypeVar("T")
+_Sent = tuple[T, list[int]]
+"""The result of sending, and the runs that may need newer code to read the message."""
+_SENT_PER_CLEANUP = 50
 
 
 class _Waiter:
@@ -74,28 +77,29 @@ class Messenger:
     async def send(self, message: Message, key: int | None) -> int:
         """Send a message to one run, or to all that wait for it. Returns how many had waited."""
 
-        def send(transaction: Transaction, sent: Message, by: str, who: Acting | None) -> int:
+        def send(transaction: Transaction, sent: Message, by: str, who: Acting | None) -> _Sent[int]:
             if key is None:
                 others = transaction.keys("runs_of_key", encode(sent.key), topic_of(sent.name, sent.key))
-                count = messages.send(transaction, sent, by, who)
-                new_code.wake(transaction, others)
-            elif not (count := messages.send_to(transaction, key, sent, by, who)):
-                new_code.wake(transaction, (key,))
-            return count
+                return messages.send(transaction, sent, by, who), others
+            count = messages.send_to(transaction, key, sent, by, who)
+            return count, [] if count else [key]
 
         return await self._commit(message, send)
 
-    async def _commit(self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], T]) -> T:
+    async def _commit(
+        self, message: Message, send: Callable[[Transaction, Message, str, Acting | None], _Sent[T]]
+    ) -> T:
         who, by = acting.get(), message.by or ""
         check_person(by)
         self.check_open()
         if is_large(message.value):
             message = message._replace(value=placeholder_for(message.value.encode()))
             self.writer.expect_large()
-        result, outcome = await self.writer.execute(
-            lambda one: (send(one, message, by, who), message_scope.forget_old(one)), force_sync=True, is_pure=True
+        outcome = await self.writer.execute(
+            lambda one: Grouped(_after_sending, send(one, message, by, who)), force_sync=True, is_pure=True
         )
-        if outcome == "stale":
+        result, is_stale = cast(tuple[T, bool], outcome)
+        if is_stale:
             with ErrorLog().guard("cannot delete old messages"):  # this one is sent
                 await message_scope.renew(self.readers, self.writer, self.clock.now())
         return result
@@ -128,15 +132,15 @@ class Messenger:
     async def _try(self, key: int, run_id: str, call: Message, waiter: _Waiter, deadline: float | None) -> str | None:
         """Send a call, and return its stored answer; None if a failover or another caller has removed it."""
 
-        def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> tuple[RunState, bool]:
+        def send(
+            transaction: Transaction, message: Message, by: str, who: Acting | None
+        ) -> _Sent[tuple[RunState, bool]]:
             state = transaction.state_if_any(key)
             if state is None:
                 raise RunNotFoundError(run_id)
             waiter.seen, waiter.answer = state.event, None
             waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
-            if state.owner is None:
-                new_code.wake(transaction, (key,))
-            return state, is_new
+            return (state, is_new), [key] if state.owner is None else []
 
         failovers = self.store.failovers
         (state, must_wait), was_read = await self._commit(call, send), False
@@ -165,6 +169,13 @@ class Messenger:
             retry = await self.readers.read_small(lambda reader: messages.note_on_retry(reader.query, state), ())
             raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}{retry}", was_read)
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
+
+
+def _after_sending(transaction: Transaction, sent: list[_Sent[T]]) -> list[tuple[T, bool]]:
+    """Wake runs for new code, and delete old messages. Returns each result, with whether its sender must `renew`."""
+    new_code.wake(transaction, dict.fromkeys(key for _, keys in sent for key in keys))
+    outcomes = [message_scope.forget_old(transaction) for _ in sent[::_SENT_PER_CLEANUP]]
+    return [(result, number == 0 and "stale" in outcomes) for number, (result, _) in enumerate(sent)]
 
 
 def _read(run: RunState, call: Message, number: int, reader: Reader) -> str | RunState | None:

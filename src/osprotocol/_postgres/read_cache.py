@@ -37,6 +37,10 @@ _NARROWED: Final[dict[str, dict[str, int]]] = {
         name: {"kept_sizes": 0, "kept_parts_after": 0, "has_kept_parts": _NONE}
         for name in ("keep_parts", "drop_kept_parts")
     },
+    **{
+        name: {"deleted_ticks_between": 0, "deleted_ticks_before": 0}
+        for name in ("add_deleted_tick", "extend_deleted_ticks")
+    },
     "add_value": {"find_value": 0},
     "delete_use": {"uses_of": 0},
     "put_joined_key": {"load_run_by_key": 1, "find_joined_key": 1},
@@ -120,8 +124,7 @@ class ReadCache:
         query, arguments = need
         is_named = query == LOAD or need in self._answers or need in self.expected
         if is_named or self.expected:
-            needs, self.expected = [*self.expected, need], []
-            rows = list(self.fetch(needs)[need])
+            rows = list(self.fetch([need])[need])
             if not is_named:
                 self._answers.pop(need, None)
         else:
@@ -132,7 +135,7 @@ class ReadCache:
 
     def fetch(self, needs: Iterable[Need]) -> dict[Need, list[tuple[Any, ...]]]:
         """Read the answers that are not cached in one round trip, and return them. A run comes with its requests."""
-        named = dict.fromkeys(needs)
+        named, self.expected = dict.fromkeys([*self.expected, *needs]), []
         runs = [arguments for query, arguments in named if query == LOAD and self.get((query, arguments)) is None]
         self.note_write(LOAD, runs)
         missing = [*((LOAD, run) for run in runs), *(("open_requests", (*run, None)) for run in runs)]

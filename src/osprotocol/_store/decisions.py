@@ -120,10 +120,13 @@ def withdraw(transaction: Transaction, key: int, command: c.Withdraw) -> None:
 def note_unread(transaction: Transaction, ended: Sequence[RunState]) -> None:
     """Note the answers that some runs have ended without."""
     transaction.prefetch("requests_of_run", ((state.key,) for state in ended))
-    for state in ended:
-        with transaction.isolated(f"cannot look for the unused answers of run {state.id}"):
-            answered = list(filter(_is_answered, transaction.requests(state.key)))
-            is_read_by_id = requests_in(transaction.journal(state.key)) if answered else {}
-            for request in answered:
-                if not is_read_by_id.get(request.id, True):
-                    note_unused(transaction, state.key, request.id)
+    transaction.for_each(_note_unread, ended)
+
+
+def _note_unread(transaction: Transaction, state: RunState) -> None:
+    with transaction.isolated(f"cannot look for the unused answers of run {state.id}"):
+        answered = list(filter(_is_answered, transaction.requests(state.key)))
+        is_read_by_id = requests_in(transaction.journal(state.key)) if answered else {}
+        for request in answered:
+            if not is_read_by_id.get(request.id, True):
+                note_unused(transaction, state.key, request.id)

@@ -61,6 +61,7 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
         _warn(transaction.execute, marker)  # an earlier release may have made the backup
     keys = transaction.keys("under_way", marker["after"], max(marker["at"], marker.get("newest", 0)), _AT_ONCE)
     transaction.preload(keys)
+    transaction.prefetch("requests_of_run", ((key,) for key in keys))
     for key in keys:
         with transaction.isolated(f"cannot hold the restored run in row {key}"):
             if _must_hold(transaction, transaction.state(key), marker["at"]):

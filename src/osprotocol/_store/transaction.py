@@ -389,7 +389,9 @@ class Transaction(ABC):
 
     def preload(self, keys: Iterable[int]) -> None:
         """Prefetch the states of some runs."""
-        missing = ((key,) for key in keys if key not in self._runs and key not in self._loaded)
+        missing = (
+            (key,) for key in keys if key not in self._runs and key not in self._loaded and not self._cache.get(key)
+        )
         self.prefetch("load_run", missing)
 
     def preload_journals(self, states: Iterable[RunState]) -> None:

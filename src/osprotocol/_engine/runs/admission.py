@@ -15,7 +15,7 @@ from functools import partial
 from heapq import merge
 from typing import Any, NamedTuple
 
-from osprotocol._engine.runs.paused_runs import PAUSES, paused_runs
+from osprotocol._engine.runs.paused_runs import PAUSES, paused_lanes, paused_runs
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
@@ -118,8 +118,10 @@ def lock_all(transaction: Transaction, queues: Iterable[str]) -> list[str]:
 def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) -> None:
     """Read in one batch what `fill` will query for each of these locked queues."""
     limits = {SETTING + one.state.workflow for queue in queues for one in transaction.altered_in_queues(queue)}
-    transaction.prefetch("find_setting", ((name,) for name in (PAUSES, *limits)))
-    transaction.prefetch("count_places", ((queue,) for queue in queues))
+    for name in (PAUSES, *limits):
+        transaction.expect("find_setting", name)
+    for queue in queues:
+        transaction.expect("count_places", queue)
     heads = (_head_of(transaction, one) for queue in queues for one in (queue, queue + SIDE))
     if transaction.prefetch("next_in_line", heads):
         transaction.preload(
@@ -129,6 +131,9 @@ def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) ->
                 : 2 * len(transaction.altered_in_queues(queue)) + 1
             ]
         )
+    if lanes := paused_lanes(transaction):
+        unheld = ((*_head_of(transaction, queue), encode(lanes), transaction.now) for queue in queues)
+        transaction.prefetch("next_unheld_in_line", unheld)
     rates = ((queue, quotas.of(one.state)) for queue in queues for one in transaction.altered_in_queues(queue)[:1])
     _prefetch_starts(transaction, "starts_in_line", rates)
 
@@ -180,9 +185,14 @@ def count_taken_slots(transaction: Transaction, queue: str) -> int:
     return stored + sum(_has_slot(one.state, queue) - _has_slot(one.before, queue) for one in altered)
 
 
+def rounded_up(rows: int) -> int:
+    """Return a higher number of rows that seldom changes, so that the operations of a batch ask the same query."""
+    return 8 << (rows // 8).bit_length()
+
+
 def _head_of(transaction: Transaction, queue: str) -> tuple[str, int]:
     """Return the arguments of ``next_in_line``."""
-    return queue, _AT_ONCE + 1 + len(transaction.altered_in_queues(queue))
+    return queue, _AT_ONCE + rounded_up(len(transaction.altered_in_queues(queue)))
 
 
 def may_take_slot(transaction: Transaction, state: RunState) -> bool:
@@ -200,13 +210,14 @@ def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
 
 def _stored(transaction: Transaction, head: tuple[str, int], seen: set[int]) -> Iterator[RunState]:
     """Yield the stored runs at the head of a queue that may take a slot. The database skips a backlog that is held."""
+    transaction.expect("next_in_line", *head)
     keys, skipped = transaction.keys("next_in_line", *head), None
     while True:
         for state in _states(transaction, [key for key in keys if key not in seen]):
             seen.add(state.key)
             if may_take_slot(transaction, state):
                 yield state
-            elif skipped != (lanes := sorted(paused_runs(transaction).lanes)):
+            elif skipped != (lanes := paused_lanes(transaction)):
                 keys, skipped = transaction.keys("next_unheld_in_line", *head, encode(lanes), transaction.now), lanes
                 break
         else:

@@ -7,6 +7,7 @@ same commit. A run that is cancelling or not yet due is not active.
 from __future__ import annotations
 
 from osprotocol._engine.runs import admission
+from osprotocol._engine.runs.paused_runs import paused_lanes
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
@@ -26,9 +27,12 @@ def admit_queued_runs(transaction: Transaction) -> None:
         with transaction.isolated(f"cannot apply when_full of run {state.id}"):
             _cancel_outdated(transaction, state, str(state.when_full), _age(state))
     quotas = admission.Quotas(admission.rows_in(transaction))
-    with transaction.isolated("cannot read the runs that wait for a limit"):
-        admission.prefetch(transaction, queues, quotas)
-    for queue in queues:
+    lanes = None
+    for number, queue in enumerate(queues):
+        # A paused run changes the queries. It also takes a lock, even if the pause then turns out to be over.
+        if lanes != (lanes := paused_lanes(transaction)) or number == 1:
+            with transaction.isolated("cannot read the runs that wait for a limit"):
+                admission.prefetch(transaction, queues[number:], quotas)
         with transaction.isolated("cannot admit the runs that wait for a limit"):
             joined = transaction.altered_in_queues(queue, queue + admission.SIDE)
             # A start that is held changes nothing for the others, and must not pay for a search past their backlog.
@@ -115,7 +119,9 @@ def _active(transaction: Transaction, queue: str, count: int, workflow: str | No
 
 def _unfinished(transaction: Transaction, queue: str, count: int, workflow: str | None) -> list[RunState]:
     altered, now = [one.state.key for one in transaction.altered_in_queues(queue)], transaction.now
-    rows = min(count + len(altered), ALL_ROWS)
+    rows = min(count + admission.rounded_up(len(altered)), ALL_ROWS)
+    transaction.expect("active_in_line", queue, workflow, rows, now)
+    transaction.expect("active_with_place", queue, workflow, rows)
     stored = transaction.keys("active_with_place", queue, workflow, rows)
     stored += transaction.keys("active_in_line", queue, workflow, rows, now)
     transaction.preload(stored)

@@ -50,6 +50,11 @@ def paused_runs(transaction: Transaction) -> PausedRuns:
     return transaction.paused_runs
 
 
+def paused_lanes(transaction: Transaction) -> list[str]:
+    """Return the lanes of the paused runs that a transaction has met so far."""
+    return sorted(transaction.paused_runs.lanes) if isinstance(transaction.paused_runs, PausedRuns) else []
+
+
 async def refill_queues(writer: Writer) -> None:
     """Admit, in batches, the runs that were skipped under pauses which have ended.
 

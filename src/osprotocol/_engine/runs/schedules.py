@@ -254,6 +254,8 @@ def backfill(
     starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
     ids, staged, period = [], _staged(transaction).get(name, []), restored_period(transaction)
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
+    if transaction.is_dry:
+        return []  # the rest calls the user's code
     for tick in ticks:
         command = _command(starts, schedule, tick)
         if not _exists(transaction, command.id, staged):

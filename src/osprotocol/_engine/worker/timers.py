@@ -77,22 +77,11 @@ class DueTimers:
         keys = [key for key in found if key not in postponed][: self._at_once]
         self._items += keys
         transaction.preload(keys)
-        for key in keys:
-            failed = len(transaction.item_errors)
-            with transaction.isolated(f"cannot run the timer of the run in row {key}"):
-                state = transaction.state(key)
-                if state.owner == me:
-                    ours.append(key)
-                elif (
-                    state.owner
-                    and state.cancel_deadline
-                    and not self._worker.store.liveness.is_surely_alive(state.owner)
-                ):
-                    postponed[key] = now + _OTHERS_DUE_US  # if its worker has died, the next one does the cleanup
-                    continue
-                transaction.apply(key, c.TimerDue())
-            if len(transaction.item_errors) > failed:
-                postponed[key] = now + _POSTPONED_US
+        for key, (is_ours, delay_us) in zip(keys, transaction.for_each(self._run_timer, keys), strict=True):
+            if is_ours:
+                ours.append(key)
+            if delay_us:
+                postponed[key] = now + delay_us
         upcoming = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
         upcoming += [at for at in (due_at, expires_at) if at is not None]
         elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, me)
@@ -104,6 +93,17 @@ class DueTimers:
         elif keys:
             upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
         return ours, min(upcoming, default=None), delete_at
+
+    def _run_timer(self, transaction: Transaction, key: int) -> tuple[bool, int]:
+        """Return whether this worker has the run, and by how long its timer is postponed."""
+        failed, is_ours, liveness = len(transaction.item_errors), False, self._worker.store.liveness
+        with transaction.isolated(f"cannot run the timer of the run in row {key}"):
+            state = transaction.state(key)
+            is_ours = state.owner == self._worker.key
+            if not is_ours and state.owner and state.cancel_deadline and not liveness.is_surely_alive(state.owner):
+                return False, _OTHERS_DUE_US  # if its worker has died, the next one does the cleanup
+            transaction.apply(key, c.TimerDue())
+        return is_ours, _POSTPONED_US if len(transaction.item_errors) > failed else 0
 
     def _take_schedule(self, name: str) -> bool:
         """Return whether this sweep handles a due schedule: not if it is postponed, or a reduced batch is full."""

@@ -65,22 +65,27 @@ def reconsider(worker: Worker) -> None:
     """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
     known, selected, queues = own_definitions(worker), worker.claimer.selected, worker.queues
 
-    def is_ours(transaction: Transaction, key: int) -> bool:
-        return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)
+    def resume(transaction: Transaction, untried: tuple[int, str]) -> bool:
+        key, code = untried
+        with transaction.isolated(f"cannot continue the stopped run in row {key}"):
+            if selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any):
+                transaction.apply(key, c.Reconsider(code))
+                return True
+        return False
 
     def resume_some(transaction: Transaction) -> bool:
-        resumed = 0
+        untried = []
         for key, workflow, queue, payload in transaction.rows("stopped_runs"):
             if workflow not in known or not (queues is None or (queue or known[workflow].queue) in queues):
                 continue
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)
                 code = known[workflow].input_code if detail.get("key") == INPUT else known[workflow].code
-                if code not in (tried_codes(detail) or (code,)) and is_ours(transaction, key):
-                    transaction.apply(key, c.Reconsider(code))
-                    resumed += 1
-            if resumed == _AT_ONCE:
-                return True
+                if code not in (tried_codes(detail) or (code,)):
+                    untried.append((key, code))
+        for first in range(0, len(untried), _AT_ONCE):
+            if any(transaction.for_each(resume, untried[first : first + _AT_ONCE])):
+                return first + _AT_ONCE < len(untried)
         return False
 
     def on_done(operation: Operation) -> None:

@@ -353,7 +353,7 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     how = decode(recorded.begun.value).get("repeat", "retry")
     if how == "fork":
         return Previous(previous_id, how)
-    newest = attempt.journal.read(lambda run_id: last_successor(attempt.worker.store.here.find, run_id), previous_id)
+    newest = await find(attempt, branch, lambda reader: last_successor(reader.find, previous_id))
     if newest is not None and newest.id != previous_id:
         previous_id, how = newest.id, how if newest.parent in (None, attempt.claim.key) else "again"
     ended = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)

@@ -190,6 +190,7 @@ class _Batch:
 
     def write(self, transaction: Transaction) -> None:
         if self.rows:
+            transaction.preload(row.run for row in self.rows if row.epoch is not None)
             transaction.execute(
                 "add_parts", encode([(*row[:-1], _event_before(transaction, row)) for row in self.rows])
             )
