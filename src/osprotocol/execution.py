@@ -470,7 +470,7 @@ class Execution(Generic[R_co]):
         execution: Execution[R_co] = Execution(self._engine, self._workflow)
         listener = execution._on_update
         execution._begin(await self._engine.take_over(self.id, kind, after_step, listener, again=again, by=by))
-        if self.snapshot.successor != execution.id:
+        if self.status.is_final or self.snapshot.successor != execution.id:
             await self.refresh()  # nobody watches a run that has ended
         return execution
 

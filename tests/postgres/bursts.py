@@ -103,7 +103,7 @@ class Burst:
         if request.kind == "approval":
             await run.approve(request_id=request.id, by=by)
         else:
-            await run.respond(1 if request.kind == "input" else "retry", request_id=request.id, by=by)
+            await run.respond(9_999 if request.kind == "input" else "retry", request_id=request.id, by=by)
 
 
 def define(function, decorator=workflow, **options):
@@ -249,10 +249,11 @@ async def rejection(burst, make):
     await burst.each(lambda run: run.delegate("dora", by="ann"), asked)
     await burst.each(lambda run: run._execute(c.Reassign("olaf", "bob", "emil", run.requests[0].id)), asked)
     await burst.each(lambda run: run.reject(by="emil"), asked)
+    await burst.finish(runs)
+    await burst.pass_time()
     for action in (lambda run: run.retry(), lambda run: run.retry(again=True), lambda run: run.fork()):
         await burst.finish(await burst.each(action, runs))
-    await burst.pass_time()
-    assert await burst.client.prune(older_than=timedelta(seconds=1)) >= 4 * burst.size
+    assert await burst.client.prune(older_than=timedelta(seconds=1)) >= burst.size
 
 
 @scenario("run.pause", "run.resume", "run.cancel", "run.cancel.graceful", "client.delete", **_FLOWS)

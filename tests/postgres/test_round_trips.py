@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
+from osprotocol import Context, connect, workflow
 from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol._postgres import heartbeat, listener
 from osprotocol._postgres.pipeline import Pipeline
@@ -79,3 +80,20 @@ async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
     few, many = [await trips_of(SCENARIOS[name], size) for size in (10, 100)]
     print("TRIPS", name, few.total(), many.total(), (many - few).most_common(3))
     assert many.total() - few.total() < 45, str((many - few).most_common(6))
+
+
+async def test_one_call_takes_both_processes_at_most_eight_trips(database, trips):
+    @workflow(name="burst.cart")
+    async def cart(ctx: Context) -> None:
+        while True:
+            (await ctx.wait_for_call("add")).reply(1)
+
+    with database() as url:
+        async with connect(url), connect(url, worker=False) as client:
+            run, counts = await client.start(cart), []
+            for _ in range(20):  # some meet what the worker does besides
+                trips.clear()
+                await run.call("add")
+                counts.append(trips.copy())
+    print("TRIPS", *counts[-4:], sep="\nTRIPS")
+    assert sorted(one.total() for one in counts)[len(counts) // 2] <= 8, counts[-1]

@@ -60,8 +60,11 @@ class ChangeRouter(Interest):
             return True
         return self.listeners.has_unfinished()
 
-    def workflows(self) -> Iterable[str] | None:
-        names = (name for name, one in known_workflows().copy().items() if self._worker.serves(one))
+    def workflows(self, *, with_callbacks: bool = False) -> Iterable[str] | None:
+        if with_callbacks and not self._worker.callbacks.may_call:
+            return ()
+        served = filter(self._worker.serves, known_workflows().copy().values())
+        names = (one.name for one in served if not with_callbacks or one.options.has_functions)
         return None if self._worker.queues is None else chain(names, self._worker.queues)
 
     def watch(self, key: int, listener: Listener | None) -> None:

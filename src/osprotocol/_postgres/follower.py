@@ -74,9 +74,11 @@ class Follower(ABC):
             self.deletions += has_deleted
             self.external_commits += 1
             return
-        workflows = self.interest.workflows()
-        is_served = payload is None or workflows is None or payload.concerns(workflows)
-        wanted = self._watched_among(set(touched), is_served=is_served)
+        is_served, may_call_back = (
+            payload is None or workflows is None or payload.concerns(workflows)
+            for workflows in (self.interest.workflows(), self.interest.workflows(with_callbacks=True))
+        )
+        wanted = self._watched_among(set(touched), is_served=may_call_back)
         states, events = self._read_since(
             connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
         )

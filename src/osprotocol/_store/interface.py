@@ -119,12 +119,12 @@ class Interest:
         """As `is_interested`, but the handles of finished runs do not count."""
         return True
 
-    def workflows(self) -> Iterable[str] | None:
-        """Return the workflows whose runs or callbacks it may execute; None for any."""
+    def workflows(self, *, with_callbacks: bool = False) -> Iterable[str] | None:
+        """Return the workflows whose runs it may execute, or only those with callbacks; None for any."""
         return None
 
     def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
-        """Return those of some runs whose changes matter. `is_served`: they may belong to its `workflows`."""
+        """Return those of some runs whose changes matter. `is_served`: they may have callbacks here."""
         return runs
 
 

@@ -133,9 +133,18 @@ class Review:
 
 def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
     """Return the child runs, among those being deleted, whose decisions a fork of another run would ask for again."""
-    children = [run for run in map(transaction.state, sorted(deleted)) if _result_remains(transaction, run, deleted)]
-    _prefetch(transaction, children)
-    return [run.id for run in children if not _was_stopped(run) and _may_have_decisions(transaction, run)]
+
+    def is_decided(transaction: Transaction, run: RunState) -> bool:
+        return (
+            _result_remains(transaction, run, deleted)
+            and not _was_stopped(run)
+            and _may_have_decisions(transaction, run)
+        )
+
+    runs = list(map(transaction.state, sorted(deleted)))
+    return [
+        run.id for run, has_decisions in zip(runs, transaction.for_each(is_decided, runs), strict=True) if has_decisions
+    ]
 
 
 def _result_remains(transaction: Transaction, run: RunState, deleted: set[int]) -> bool:

@@ -98,6 +98,8 @@ def _deletable_family(transaction: Transaction, key: int, run: str, who: Acting 
     dependent = _needed_by(transaction, members)
     if dependent is not None:
         raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
+    if transaction.is_dry:
+        _audit_decisions(transaction, members, who)  # for its reads
     return members
 
 
