@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import threading
 from abc import ABC, abstractmethod
+from itertools import chain
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._postgres.arrays import numbers
 from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.connection import Connection
@@ -17,6 +18,7 @@ from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.transaction import PostgresTransaction
 from osprotocol._postgres.watermark import Horizon, Watermark
 from osprotocol._store.interface import Interest
+from osprotocol._store.reader import Need
 from osprotocol._store.transaction import Change, event_of_row
 
 _MAX_REMEMBERED: Final = 100_000
@@ -121,15 +123,20 @@ class Follower(ABC):
         if not known:
             return {}, {}
         keys = numbers(list(known))
-        runs, requests, events = connection.execute_all(
-            connection.call("states", keys),
-            connection.call("requests_of_runs", keys),
-            connection.call("events_beyond", keys, numbers(list(known.values()))),
-        )
-        states = with_requests(connection, runs.rows, requests.rows)
-        if events.rows:
+        needs: list[Need] = [("states", (keys,)), ("requests_of_runs", (keys,))]
+        needs.append(("events_beyond", (keys, numbers([*known.values()]))))
+        if own := [key for key in known if key in self.owned]:  # their code would read each answer next
+            needs.append(("requests_closed_beyond", (numbers(own), numbers([known[key] for key in own]))))
+        runs, requests, events, *closed = connection.rows_of_all(needs)
+        states = with_requests(connection, runs, requests)
+        for number, *columns in chain(*closed):
+            request = RequestState._make(columns)
+            if (state := states.get(request.run)) is not None and number <= state.event:
+                by_key = {one.key: one for one in (request, *state.requests)}
+                states[state.key] = state.but(requests=tuple(by_key[key] for key in sorted(by_key)))
+        if events:
             self._replication.confirm(connection)
-        return states, _by_run(events.rows)
+        return states, _by_run(events)
 
     def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
         """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
