@@ -19,9 +19,10 @@ import psycopg
 import pytest
 
 from osprotocol import Client, Context, Limit, step, task, workflow
-from osprotocol._postgres import connection
+from osprotocol._postgres import batches, connection
 from osprotocol._postgres.migrations import prepare
 from osprotocol._postgres.queries import Queries
+from osprotocol._postgres.read_cache import ReadCache, only_reads
 from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
@@ -184,6 +185,17 @@ def add_backlog(owner: Any) -> None:
         owner.execute(_OTHER_ROWS.format(keys=f"generate_series(1, {BACKLOG}) AS n", far=_FAR))
 
 
+def also_read_as_in_a_batch(monkeypatch: pytest.MonkeyPatch) -> None:
+    rows = ReadCache.rows
+
+    def twice(cache, need):
+        if only_reads(need[0]) and need[0] not in _WHOLE and need[1] and {*map(type, need[1])} <= {int, str}:
+            cache._connection.rows(*batches._statement([need, need]))
+        return rows(cache, need)
+
+    monkeypatch.setattr(ReadCache, "rows", twice)
+
+
 def plans_in(log: str) -> list[dict[str, Any]]:
     return [json.loads(text) for text in re.findall(r"plan:\n(\t\{.*?\n\t\})", log, flags=re.DOTALL)]
 
@@ -202,6 +214,7 @@ async def test_no_statement_reads_a_burst(
     server: Server, monkeypatch: pytest.MonkeyPatch, finished: int, analyzed: str
 ) -> None:
     monkeypatch.setattr(connection, "_GROWTH_CHECK_S", 0)
+    also_read_as_in_a_batch(monkeypatch)
     schema = new_schema()
     url, queries = f"{server.url}?schema={schema}", Queries(schema)
     prepare(url, [])

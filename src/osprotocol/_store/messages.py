@@ -320,7 +320,7 @@ def _deliver(
     deliver = c.Deliver(request.id, by, value, message, sent)
     if _has_expired(request, transaction.now) or not transaction.try_apply(request.run, deliver):
         return False
-    transaction.change_many("take_message", [(request.run, message, request.position)])
+    transaction.execute("take_message", request.run, message, request.position)
     return True
 
 

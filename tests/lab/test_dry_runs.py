@@ -1,0 +1,72 @@
+"""What lets a batch share its round trips on PostgreSQL, crossed with every feature in the simulation."""
+
+import random
+from types import SimpleNamespace
+
+import pytest
+
+from osprotocol._postgres.dry_run import DryRun
+from osprotocol._postgres.read_cache import WriteLog, only_reads
+from osprotocol._sqlite.queries import QUERIES
+from osprotocol._sqlite.store import Store
+from osprotocol._sqlite.transaction import SqliteTransaction
+from osprotocol._store.transaction import Transaction
+from tests.lab import simulation
+from tests.lab.harness import Tally
+
+_HINTS = ("oldest_message", "runs_of_key", "has_kept_parts")
+"""They are asked about the time before the transaction."""
+
+
+def with_dry_runs(patch):
+    """Precede all work with dry runs that stop anywhere. Returns the reads that a write has changed unnoticed."""
+    chance, batch, answers, unnoticed = random.Random(0), [], {}, []
+    begin, execute = Store._begin, SqliteTransaction.execute
+
+    def read(real, need):
+        return real.connection.execute(QUERIES[need[0]], need[1]).fetchall()
+
+    def dry_run(real, works):
+        def cached(need):
+            answers[need] = read(real, need)
+            return None if chance.random() < 0.2 else answers[need]
+
+        states = SimpleNamespace(get=lambda key: real._runs[key].state if key in real._runs else real._cache.get(key))
+        dry = DryRun(states, cached, real.now)
+        for work in works:
+            dry.lacks_answers(work)
+
+    def noting(store, connection, operations):
+        batch[:] = operations
+        answers.clear()
+        return begin(store, connection, operations)
+
+    def run(real, operation):
+        if operation in batch[:2]:
+            dry_run(real, [one.run for one in batch[batch.index(operation) :] if one.sequence is not None])
+        Transaction.run(real, operation)
+
+    def for_each(real, function, items):
+        dry_run(real, [lambda dry, item=item: function(dry, item) for item in items])
+        return Transaction.for_each(real, function, items)
+
+    def checked(real, query, *arguments):
+        (writes := WriteLog()).add(query, [arguments])
+        kept = [one for one in answers if only_reads(one[0]) and one[0] not in _HINTS and not writes.affects(one)]
+        before = {need: read(real, need) for need in kept}
+        execute(real, query, *arguments)
+        unnoticed.extend((query, need) for need, rows in before.items() if read(real, need) != rows)
+
+    patch.setattr(Store, "_begin", noting)
+    for name, method in (("run", run), ("for_each", for_each), ("execute", checked)):
+        patch.setattr(SqliteTransaction, name, method)
+    return unnoticed
+
+
+@pytest.mark.parametrize(
+    "number", [*range(300, 312), *(pytest.param(n, marks=pytest.mark.long) for n in range(312, 500))]
+)
+def test_dry_runs_and_cached_answers_change_nothing(number, monkeypatch):
+    plain = simulation.trace(number, Tally())
+    unnoticed = with_dry_runs(monkeypatch)
+    assert (simulation.trace(number, Tally()), unnoticed) == (plain, [])
