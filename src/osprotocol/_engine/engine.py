@@ -404,7 +404,7 @@ class EmbeddedEngine:
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._yield_to_loop()
-        return await self.readers.read_small(partial(schedule_views.all_schedules, now=self.clock.now()))
+        return await self.readers.read_small(partial(schedule_views.all_schedules, now=self.clock.now()), needs=())
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
         return await self._schedule(schedules.put, schedules.new_schedule(schedule, self.clock.now()), by)
@@ -441,7 +441,9 @@ class EmbeddedEngine:
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
         if listener is None:
-            return await self.readers.read_small(partial(self._read_update, run_id), needs=())
+            update = await self.readers.read_small(partial(self._read_update, run_id), needs=())
+            self._cache_key(update.state)
+            return update
         # Add the listener before the read, so that it misses nothing in between.
         key = await self._key_of(run_id)
         stop, is_final = self.router.listeners.add(key, listener), True
@@ -454,7 +456,7 @@ class EmbeddedEngine:
         self.router.watch(key, None)
         return update
 
-    def _read_update(self, run_id: str, reader: Reader) -> Update:
+    def _read_update(self, run_id: str, reader: Reader) -> StoredUpdate:
         update = whole_update(reader, find_run(reader, run_id))
         if update.status.is_final:
             reader.require_durable()
@@ -472,7 +474,7 @@ class EmbeddedEngine:
 
     async def _fill(self, page: RunPage | RequestPage) -> Page[Any]:
         self._check_open()
-        while not await self.readers.read(page.read):
+        while not await self.readers.read(page.read, page.needs if isinstance(page, RequestPage) else None):
             pass
         return page.page()
 
@@ -524,15 +526,20 @@ class EmbeddedEngine:
             stop()
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
-        key = None if run_id is None else (await self.find(run_id)).key
+        def read(reader: Reader, key: int | None = None) -> list[Event]:
+            ids = {} if key is None or run_id is None or self._key_by_id.get(run_id) != key else {key: run_id}
+            if limit < 0:
+                return listing.newest_events(reader, key, -limit)
+            return listing.events_after(reader, key, after, limit, ids)
+
         self._check_open()
-        if limit < 0:
-            return await self.readers.read(lambda reader: listing.newest_events(reader, key, -limit))
-        return await self.readers.read(lambda reader: listing.events_after(reader, key, after, limit, {}), needs=())
+        if run_id is None:
+            return await self.readers.read(read)
+        return await self._read_run(run_id, read, "events_of_run", after, max(limit, 0))
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
-        key = (await self.find(run_id)).key
-        return await self.readers.read(lambda reader: listing.event_heads(reader, key, after, limit))
+        read = partial(listing.event_heads, after=after, limit=limit)
+        return await self._read_run(run_id, read, "heads_of_run", after, limit)
 
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
         async with contextlib.aclosing(self.follow(PartsReader(await self.find(run_id)))) as batches:
@@ -632,7 +639,7 @@ class EmbeddedEngine:
 
     async def workers(self) -> list[WorkerInfo]:
         await self._yield_to_loop()
-        rows = await self.readers.read_small(lambda reader: reader.rows_for_display("all_workers", (limits.PAGE_SIZE,)))
+        rows = await self.readers.read_small(lambda one: one.rows_for_display("all_workers", (limits.PAGE_SIZE,)), ())
         self.store.follow(_OBSERVE_WORKERS_S)  # for the next call: only an observer sees that a heartbeat has stopped
         return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
 

@@ -74,7 +74,7 @@ def read_decisions(
 
 
 def _read_all(found: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
-    return [_read(reader, one) for one in found]
+    return reader.map(partial(_read, reader), found)
 
 
 def _read(reader: Reader, found: _RequestRef) -> Decision:

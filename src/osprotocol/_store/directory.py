@@ -74,6 +74,13 @@ def user_called(ask: Query, name: str) -> UserInfo | None:
     )
 
 
+def needs_of(person: str, now: int) -> list[tuple[str, tuple[object, ...]]]:
+    """Return the queries that the eligibility of most people takes, for `Reader.fetch`."""
+    key = name_key(person)
+    called = "users_called", (identity(person), key, FORMER_ADDRESS + key)
+    return [called, ("find_setting", (OTHER_ADDRESSES + identity(person),)), ("covered_by", (person, now))]
+
+
 def other_addresses(ask: Query, user: UserInfo) -> list[str]:
     """Return the addresses that a user's account has had or claimed. Some may be another user's now."""
     return [one for (text,) in ask("find_setting", OTHER_ADDRESSES + identity(user.name)) for one in decode(text)]

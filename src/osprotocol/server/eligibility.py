@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import datetime
 from typing import NamedTuple
 
@@ -138,10 +139,9 @@ async def oldest(
     here: ScopedState, person: str | None, limit: int = _MAX_COUNTED, only: InboxFilter = _UNFILTERED
 ) -> tuple[list[Request], bool]:
     """Return the oldest open inbox requests of one user or all, up to `limit` per kind, and whether there are more."""
-    found, has_more = list[Request](), False
-    for kind in INBOX_KINDS:
-        cursor: str | None = None
-        enough = len(found) + limit
+
+    async def of_kind(kind: str) -> tuple[list[Request], bool]:
+        found, cursor = list[Request](), None
         for _ in range(0, _MAX_SEARCHED if only.text else limit, limits.PAGE_SIZE):
             request_filter = RequestFilter(
                 True, person, kind, workflows=frozenset([only.workflow]) if only.workflow else None
@@ -149,10 +149,12 @@ async def oldest(
             page = await here.engine.requests(request_filter, min(limit, limits.PAGE_SIZE), cursor)
             found += filter(only.matches, page.items)
             cursor = page.next_cursor
-            if cursor is None or len(found) >= enough:
+            if cursor is None or len(found) >= limit:
                 break
-        has_more = has_more or cursor is not None
-    return found, has_more
+        return found, cursor is not None
+
+    pages = await asyncio.gather(*map(of_kind, INBOX_KINDS))
+    return [one for found, _ in pages for one in found], any(has_more for _, has_more in pages)
 
 
 async def next_of(here: ScopedState, view: str, after: Request, only: InboxFilter = _UNFILTERED) -> str | None:

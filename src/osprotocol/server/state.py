@@ -64,7 +64,12 @@ class ScopedState(AppState):
     @property
     def engine(self) -> Engine:  # type: ignore[override]
         """The scoped engine, for operations that the client lacks."""
-        return cast(Engine, ScopedEngine(self.unscoped.engine, self.who))
+        return cast(Engine, self.scoped)
+
+    @property
+    def scoped(self) -> ScopedEngine:
+        """The same, for what only the server's engine has."""
+        return ScopedEngine(self.unscoped.engine, self.who)
 
     @property
     def client(self) -> Client:  # type: ignore[override]

@@ -80,12 +80,8 @@ def _awaited(reader: Reader, run: RunState, quotas: admission.Quotas) -> list[in
 
 def all_cycles(reader: Reader) -> list[tuple[Holder, ...]]:
     """Return the deadlocks of the database, each once."""
-    found: dict[tuple[Holder, ...], None] = {}
-    for (key,) in reader.rows("holders_with_children"):
-        state = reader.load(key)
-        if state is not None and (cycle := blocking_cycle(reader, state)):
-            found[cycle] = None
-    return list(found)
+    holders = filter(None, reader.map(reader.load, [key for (key,) in reader.rows("holders_with_children")]))
+    return list(dict.fromkeys(filter(None, reader.map(lambda run: blocking_cycle(reader, run), list(holders)))))
 
 
 def describe_cycle(cycle: tuple[Holder, ...]) -> str:

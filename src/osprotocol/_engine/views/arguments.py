@@ -66,7 +66,8 @@ class Arguments:
 
     def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
         """Return one line for each run, given by key and workflow."""
-        reader.prefetch("start_of_input", ((key, _READ_CHARACTERS) for key, _ in runs))
+        schemas = (("find_setting", (SECRETS_OF + workflow,)) for _, workflow in runs)
+        reader.fetch([*schemas, *(("start_of_input", (key, _READ_CHARACTERS)) for key, _ in runs)])
         return [self._excerpt(reader, *run) for run in runs]
 
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:

@@ -61,16 +61,16 @@ def read_ended(reader: Reader, workflows: Collection[str], now: int, hours: int)
     """Yield a sample of the runs that completed or failed in each of the last hours."""
     ends = range(now + 1, now + 1 - hours * HOUR_US, -HOUR_US)
     spans = [(name, status, end - HOUR_US, end) for name in workflows for status in OUTCOMES for end in ends]
-    reader.prefetch("ended_in_span", ((*span, _SAMPLE) for span in spans))
+    newest = (("newest_of_workflow", (name, ALL_ROWS, _CHILD_PAGES[0])) for name in workflows)
+    reader.fetch([*newest, *(("ended_in_span", (*span, _SAMPLE)) for span in spans)])
     rows_by_span = {span: reader.rows_for_display("ended_in_span", (*span, _SAMPLE)) for span in spans}
     reader.prefetch("count_in_span", (span for span, rows in rows_by_span.items() if len(rows) == _SAMPLE))
     for span, rows in rows_by_span.items():
         weight = scalar(reader.rows_for_display("count_in_span", span)) / _SAMPLE if len(rows) == _SAMPLE else 1
         for key, queue, ended_at, length in rows:
             yield Ended(span[0], key, queue, span[1], (now - ended_at) // HOUR_US, length or 0, weight)
-    reader.prefetch("newest_of_workflow", ((name, ALL_ROWS, _CHILD_PAGES[0]) for name in workflows))
-    for name in workflows:
-        yield from _ended_children(reader, name, now - hours * HOUR_US, now)
+    for runs in reader.map(lambda name: [*_ended_children(reader, name, now - hours * HOUR_US, now)], list(workflows)):
+        yield from runs
 
 
 def _ended_children(reader: Reader, workflow: str, since: int, now: int) -> Iterator[Ended]:

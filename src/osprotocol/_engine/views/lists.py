@@ -20,7 +20,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
-from osprotocol._store.directory import eligibility_of, may_answer
+from osprotocol._store.directory import eligibility_of, may_answer, needs_of
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS, IN_PAST_CHAPTER, IS_RETRYING, Dialect, scalar
 from osprotocol._values.json import encode
@@ -352,6 +352,8 @@ class RequestPage:
             self._values += filter.workflows
         self._needs_no_slices = filter.open or filter.run_id is not None or not self._where
         self._found: list[tuple[int, Request]] = []
+        needs = [] if filter.person is None else [*needs_of(filter.person, now), ("quoted_inbox_names", ())]
+        self.needs = needs if is_indexed(filter) or filter.run_id is not None else None
 
     def _candidates(self, reader: Reader, last: int) -> list[tuple[Any, ...]]:
         """Return the next requests that match the filter, except for its person, with run id and workflow."""

@@ -68,6 +68,8 @@ class _Lane:
 
 def read_queues(reader: Reader, now: int, is_alive: Callable[[int], bool]) -> list[QueueHealth]:
     """Return every workflow with runs, workers, a schedule or a pause, once for each of its queues, sorted by name."""
+    always = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules", "ended_workflows"
+    reader.fetch([("unfinished_groups", (now,)), *((query, ()) for query in always)])
     return _Survey(reader, now, is_alive).read()
 
 
@@ -103,7 +105,7 @@ class _Survey:
             self._lane(name)
         for queue in {one.name for one in pauses if one.kind == "queue"} - {queue for _, queue in self._lanes}:
             self._lane("", queue)
-        return [self._shown(workflow, queue, pauses) for workflow, queue in sorted(self._lanes)]
+        return reader.map(lambda lane: self._shown(*lane, pauses), sorted(self._lanes))
 
     def _add_unfinished(self) -> None:
         rows = self._reader.rows_for_display

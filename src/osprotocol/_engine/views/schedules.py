@@ -20,7 +20,7 @@ _REPEATED_SKIPS = 2
 
 def all_schedules(reader: Reader, now: int) -> list[ScheduleInfo]:
     """Return every schedule, ordered by name."""
-    return [info_of(reader, Schedule._make(row), now) for row in reader.rows("all_schedules")]
+    return reader.map(lambda row: info_of(reader, Schedule._make(row), now), reader.rows("all_schedules"))
 
 
 def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:

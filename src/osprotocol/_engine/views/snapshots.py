@@ -39,10 +39,10 @@ class StoredUpdate(Update):
         records: the `events` as they are stored.
     """
 
-    __slots__ = ("_kept", "_reader", "_state", "is_damaged", "records")
+    __slots__ = ("_kept", "_reader", "is_damaged", "records", "state")
 
     def __init__(self, reader: Reader, state: RunState, events: Sequence[Event] = (), reply: Any = None) -> None:
-        self._reader, self._state, self.records = reader, state, events
+        self._reader, self.state, self.records = reader, state, events
         self.run_id, self.status, self.event, self.reply = state.id, state.status, state.event, reply
         self.result = None
         self.is_damaged = self.may_rewind = False
@@ -60,25 +60,25 @@ class StoredUpdate(Update):
     async def preload(self, readers: ReaderPool) -> None:
         """Read and cache the snapshot off the event loop, which a server that hangs would block."""
         if self._kept is None and not self.is_damaged:
-            self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self._state).read(), needs=())
+            self._kept = await readers.read_small(lambda reader: StoredUpdate(reader, self.state).read(), needs=())
 
     def read(self) -> RunSnapshot:
         if self._kept is not None:
             return self._kept
         if self.is_damaged:
-            return damaged_run(self._state)
-        return snapshot_in(self._reader, self._state.but(error=self._reader.error_of(self._state)))
+            return damaged_run(self.state)
+        return snapshot_in(self._reader, self.state.but(error=self._reader.error_of(self.state)))
 
     def requests(self) -> list[Request]:
-        to_people = [one for one in self._state.requests if one.is_open and one.topic is None]  # programs send messages
-        found = [wire_request(one, self.run_id, self._state.workflow) for one in to_people]
+        to_people = [one for one in self.state.requests if one.is_open and one.topic is None]  # programs send messages
+        found = [wire_request(one, self.run_id, self.state.workflow) for one in to_people]
         # An open request has an answer only after a worker rejected it, so this rarely reads anything.
         return [with_whole_value(self._reader, one) if whole_bytes(one) else one for one in found]
 
     def attention_below(self) -> list[tuple[str, str, str]]:
         # Searched upward from the few such requests: the run may have thousands of children, and an update for each.
         return (
-            self._reader.rows_for_display("attention_below", (self._state.key,)) if self._state.children_waiting else []
+            self._reader.rows_for_display("attention_below", (self.state.key,)) if self.state.children_waiting else []
         )
 
     def events(self) -> list[wire.Event]:

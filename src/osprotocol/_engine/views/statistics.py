@@ -25,15 +25,16 @@ def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> 
         found = reader.rows(query, arguments)
         return found if workflows is None else [(name, *columns) for name, *columns in found if name in workflows]
 
-    counts, waits, lengths = rows("count_runs"), rows("newest_waits", _NEWEST), rows("newest_lengths", _NEWEST)
+    queries: list[tuple[Any, ...]] = [("count_runs",), ("newest_waits", _NEWEST), ("newest_lengths", _NEWEST)]
+    queries.append(("count_requests" if workflows is None else "count_requests_by_workflow", now + _HOUR_US))
+    queries.append(("count_failed" if workflows is None else "count_failed_by_workflow", now - 24 * _HOUR_US))
+    counts, waits, lengths, requests, failures = reader.map(lambda one: rows(*one), queries)
     if workflows is None:  # without looking up the run of each
-        [(waiting, oldest, expiring)] = rows("count_requests", now + _HOUR_US)
-        [(failed,)] = rows("count_failed", now - 24 * _HOUR_US)
+        [(waiting, oldest, expiring)], [(failed,)] = requests, failures
     else:
-        requests = rows("count_requests_by_workflow", now + _HOUR_US)
         waiting, expiring = sum(number for _, number, _, _ in requests), sum(number for *_, number in requests)
         oldest = min((opened_at for _, _, opened_at, _ in requests), default=None)
-        failed = sum(number for _, number in rows("count_failed_by_workflow", now - 24 * _HOUR_US))
+        failed = sum(number for _, number in failures)
     return Statistics(
         at=to_datetime(now),
         runs={status.value: sum(n for _, found, n, _ in counts if found == status) for status in RunStatus},

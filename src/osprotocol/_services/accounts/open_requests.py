@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeVar
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.database import Database
-from osprotocol._store.directory import voter_slot_in, why_unable
+from osprotocol._store.directory import needs_of, voter_slot_in, why_unable
 from osprotocol._store.interface import Reader
 from osprotocol._store.quorum import Problem, Roster
 from osprotocol.errors import CorruptDatabaseError
@@ -44,7 +44,9 @@ class OpenRequests:
         """
 
         def read(reader: Reader) -> VoterSlot | DenialReason | None:
-            return voter_slot_in(reader.query, request_id, person, self._database.clock.now(), strict=strict)
+            now = self._database.clock.now()
+            reader.fetch([("request_by_id", (request_id,)), *needs_of(person, now)])
+            return voter_slot_in(reader.query, request_id, person, now, strict=strict)
 
         return await self._database.read_small(read)
 
@@ -54,7 +56,9 @@ class OpenRequests:
             return Obstacles()
 
         def read(reader: Reader) -> Obstacles:
-            roster = Roster(reader.query, self._database.clock.now(), strict=strict)
+            roster = Roster(reader.query, now := self._database.clock.now(), strict=strict)
+            people = (need for name in request.approvers for need in needs_of(name, now))
+            reader.fetch([("request_by_id", (request.id,)), ("any_user", ('%"approver"%',)), *people])
             for state in map(RequestState._make, reader.query("request_by_id", request.id)):
                 unable = roster.unable(state, request.workflow)
                 return Obstacles(tuple(roster.problems(state, request.workflow)), tuple(unable.items()))

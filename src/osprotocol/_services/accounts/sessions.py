@@ -73,11 +73,12 @@ class Sessions:
             return None
         return BrowserSession(hashed, user, *map(to_datetime, (row.created_at, row.seen_at, row.expires_at)))
 
-    async def touch(self, session: str) -> None:
-        """Record a use of the session with this hash, at most once a minute."""
+    async def touch(self, session: str, seen_at: datetime | None = None) -> None:
+        """Record a use of the session with this hash, at most once a minute. `seen_at` saves a read."""
         now = self._database.clock.now()
-        row = await self._find_row(session, now)
-        if row is not None and self._last_use.should_write(session, row.seen_at, now):
+        if seen_at is None and (row := await self._find_row(session, now)):
+            seen_at = to_datetime(row.seen_at)
+        if seen_at is not None and self._last_use.should_write(session, from_datetime(seen_at), now):
             await self._database.write(lambda transaction: transaction.execute("touch_session", session, now))
 
     async def close(self, session: str) -> None:

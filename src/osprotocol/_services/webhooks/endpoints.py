@@ -235,7 +235,7 @@ def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
 
 
 def _all_info(reader: Reader) -> list[WebhookInfo]:
-    return [_info(reader, Webhook._make(row)) for row in reader.rows("all_webhooks")]
+    return reader.map(lambda row: _info(reader, Webhook._make(row)), reader.rows("all_webhooks"))
 
 
 def _info(reader: Reader, webhook: Webhook) -> WebhookInfo:

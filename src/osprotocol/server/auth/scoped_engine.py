@@ -16,6 +16,7 @@ from typing import Any, TypeVar, cast
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
+from osprotocol._engine.views.failures import histogram
 from osprotocol._engine.views.lookup import find_each, find_run
 from osprotocol._engine.views.parts import PartsReader
 from osprotocol._engine.views.snapshots import StoredUpdate, snapshot_in
@@ -396,6 +397,14 @@ class ScopedEngine:
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
         """Return the histogram of the visible runs."""
         return await self._engine.histogram(self._statistics_filter(filter), columns)
+
+    async def histograms(self, filters: Sequence[Filter], columns: int) -> list[Histogram]:
+        """Return several histograms: from a file in parallel, and from a server in one round trip."""
+        engine, chosen = self._engine, list(map(self._statistics_filter, filters))
+        if engine.store.is_local:
+            return await asyncio.gather(*(engine.histogram(one, columns) for one in chosen))
+        given = columns, engine.store.dialect, engine.clock.now()
+        return await engine.readers.read(lambda reader: reader.map(lambda one: histogram(reader, one, *given), chosen))
 
     def _statistics_filter(self, filter: Filter) -> Filter:
         """Validate a filter for statistics, and limit it to the visible workflows.

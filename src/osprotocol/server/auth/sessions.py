@@ -59,7 +59,8 @@ class Sessions:
             return None
         is_idle = to_datetime(self._clock.now()) - session.seen_at >= IDLE
         with suppress(StoreError):  # reads keep working while the store rejects writes
-            await (self._services.sessions.close if is_idle else self._services.sessions.touch)(session.hash)
+            sessions = self._services.sessions
+            await (sessions.close(session.hash) if is_idle else sessions.touch(session.hash, session.seen_at))
         return None if is_idle else session
 
     async def open(self, connection: HTTPConnection, response: Response, name: str) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
 from typing import Annotated, Literal
 
 from fastapi import Request
@@ -13,7 +12,7 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle.ticks import zone_named
 from osprotocol._text.audit_files import as_csv, as_ndjson, read_bound
 from osprotocol._values.json import encode
-from osprotocol.errors import InvalidOptionError, OSProtocolError
+from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
@@ -61,11 +60,8 @@ async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse
 
 async def _titles(here: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
     """What the runs are about, by their ids, as far as they still exist."""
-    titles: dict[str, str] = {}
-    for run_id in {entry.run_id for entry in entries if entry.run_id is not None}:
-        with suppress(OSProtocolError):
-            titles[run_id] = (await here.engine.get(run_id)).read().title
-    return titles
+    runs = await here.scoped.snapshots(list({entry.run_id for entry in entries if entry.run_id is not None}))
+    return {run_id: run.title for run_id, run in runs.items()}
 
 
 @router.get("/audit/export.ndjson")

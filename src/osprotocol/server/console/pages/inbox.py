@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import datetime
 from typing import Annotated, Any
 
@@ -135,11 +136,10 @@ async def _done(here: ScopedState, only: InboxFilter) -> list[Request]:
         entries = await here.services.audit_log.entries(
             workflows=here.who.workflows, before=before, limit=limits.PAGE_SIZE
         )
-        for entry in entries:
-            if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
-                request = found.get(entry.request_id) or await _known(here, entry.request_id)
-                if request is not None and request.kind in eligibility.INBOX_KINDS and only.matches(request):
-                    found[entry.request_id] = request
+        ids = dict.fromkeys(one.request_id for one in entries if one.action in ("request.vote", "request.respond"))
+        for request in await asyncio.gather(*(_known(here, one) for one in ids if one and one not in found)):
+            if request is not None and request.kind in eligibility.INBOX_KINDS and only.matches(request):
+                found[request.id] = request
         if len(entries) < limits.PAGE_SIZE or len(found) >= _SHOWN:
             break
         before = entries[-1].number

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from typing import Annotated
 from urllib.parse import quote
@@ -61,9 +62,12 @@ async def _page(
     only = await here.engine.find_request(values["request"]) if values["request"] else None
     waiting = await here.services.open_requests.waiting_for(values["from"]) if values["from"] and only is None else []
     titles = {} if only is None else {only.id: title_of(only)}
-    for one in waiting[:_LISTED]:
+
+    async def add_title(request_id: str) -> None:
         with suppress(RequestNotFoundError, RunNotFoundError):  # deleted meanwhile
-            titles[one.request_id] = title_of(await here.engine.find_request(one.request_id))
+            titles[request_id] = title_of(await here.engine.find_request(request_id))
+
+    await asyncio.gather(*(add_title(one.request_id) for one in waiting[:_LISTED]))
     users = await here.services.users.all()
     return await render(
         request,

@@ -77,7 +77,7 @@ async def _page(
         may_steer=here.who.may(Permission.STEER),
         can_start=here.who.may(Permission.START) and run.workflow in {one.name for one in here.client.workflows()},
         answerable=mine,
-        question=await question_of(here, mine[0]) if mine else None,
+        question=await question_of(here, mine[0], run=run) if mine else None,
         open_requests=open_requests,
         successor=await _successor(here, run),
         answered=await answered_last(here, request.query_params.get("was")),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Annotated, Literal
 from urllib.parse import quote
 
@@ -11,15 +10,12 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._lifecycle.ticks import zone_for_display
 from osprotocol.engine import Filter
-from osprotocol.errors import OSProtocolError
-from osprotocol.protocol.schedule import ScheduleInfo
-from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.schedules import find_schedule
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import Here
 
 router = page_router()
 
@@ -36,15 +32,9 @@ _OVERLAPS = {
 async def schedules_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     """All schedules, with the next time and the last run of each."""
     found = await here.engine.schedules()
-    last = {one.name: await _last_run(here, one) for one in found}
+    run_by_id = await here.scoped.snapshots([one.last_run for one in found if one.last_run is not None])
+    last = {one.name: run_by_id.get(one.last_run or "") for one in found}
     return await render(request, "schedules.html", schedules=found, last=last)
-
-
-async def _last_run(here: ScopedState, schedule: ScheduleInfo) -> RunSnapshot | None:
-    if schedule.last_run is not None:
-        with suppress(OSProtocolError):  # deleted
-            return (await here.engine.get(schedule.last_run)).read()
-    return None
 
 
 @router.get("/schedules/{name}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -15,7 +16,6 @@ from fastapi.responses import HTMLResponse, Response
 from osprotocol._engine.runs.deadlocks import describe_cycle
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter
-from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.failures import Failure, Failures
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -27,7 +27,7 @@ from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
 from osprotocol.server.console.summaries.overview import Overview, sentences
 from osprotocol.server.console.summaries.rows import cause_in
-from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.state import Here
 
 router = page_router()
 
@@ -74,8 +74,9 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     failed = sum(one.failed for one in histogram.columns)
     statistics = await here.client.statistics()
     queues = await here.engine.queues()
-    living = [worker for worker in await here.client.workers() if worker.status == "alive"]
-    asked, asked_more = await eligibility.oldest(here, None)
+    reads = here.client.workers(), here.engine.schedules(), eligibility.oldest(here, None)
+    workers, schedules, (asked, asked_more) = await asyncio.gather(*reads)
+    living = [worker for worker in workers if worker.status == "alive"]
     mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
     deadlocks = [
         cycle for cycle in await here.services.diagnostics.deadlocks() if all(who.sees(one.workflow) for one in cycle)
@@ -100,10 +101,12 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         mine=len(mine),
         oldest=min((one.opened_at for one in asked), default=None),
         working=statistics.runs.get(RunStatus.IN_PROGRESS, 0),
-        schedules=[one for one in await here.engine.schedules() if one.warning is not None],
+        schedules=[one for one in schedules if one.warning is not None],
     )
     may_steer = who.may(Permission.STEER)
-    reasons = [await _reason(here, one, failures, may_steer) for one in failures.items[:_REASONS]]
+    examples = [run for one in failures.items[:_REASONS] if may_steer and one.runs > 1 for run in one.run_ids]
+    run_by_id = await here.scoped.snapshots(examples)
+    reasons = [_reason(one, failures, run_by_id) for one in failures.items[:_REASONS]]
     return await render(
         request,
         "today.html",
@@ -127,7 +130,7 @@ def _address(start: datetime, end: datetime) -> str:
     return f"/runs?{urlencode({'endedAfter': written(start), 'endedBefore': written(end)})}"
 
 
-async def _reason(here: ScopedState, failure: Failure, failures: Failures, may_steer: bool) -> Reason:
+def _reason(failure: Failure, failures: Failures, run_by_id: dict[str, RunSnapshot]) -> Reason:
     columns = [Column(failures.start, "", {"failed": number}) for number in failure.columns]
     bounds = {"endedAfter": written(failures.start), "endedBefore": written(failures.end)}
     return Reason(
@@ -135,15 +138,5 @@ async def _reason(here: ScopedState, failure: Failure, failures: Failures, may_s
         cause_in(error_line(failure.type, failure.message)),
         chart(columns, _SPARK_PX),
         urlencode({"failure": failure.id, **bounds}),
-        await _runs(here, failure.run_ids) if may_steer and failure.runs > 1 else (),
+        [run_by_id[one] for one in failure.run_ids if one in run_by_id],
     )
-
-
-async def _runs(here: ScopedState, run_ids: Sequence[str]) -> list[RunSnapshot]:
-    found = []
-    for run_id in run_ids:
-        try:
-            found.append((await here.engine.get(run_id)).read())
-        except RunNotFoundError:  # deleted since it was counted
-            continue
-    return found

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -26,6 +25,7 @@ from osprotocol.errors import (
     UsageError,
 )
 from osprotocol.protocol.events import WorkflowInfo
+from osprotocol.protocol.failures import Histogram
 from osprotocol.protocol.run import FINAL_STATUSES
 from osprotocol.protocol.statistics import WorkflowStatistics
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -85,16 +85,16 @@ async def workflows_page(http: HttpRequest, here: Here, who: Reader) -> HTMLResp
     names = [*known, *sorted({*counts, *(one.workflow for one in queues if one.workflow)} - known.keys())]
     troubled = {one.workflow for one in queues if one.troubled_runs or one.pauses}
     names.sort(key=lambda name: name not in troubled)
-    lines = await asyncio.gather(*(_line(here, name, known.get(name), counts.get(name), start) for name in names))
+    ended = [name for name, one in counts.items() if any(one.runs.get(status) for status in FINAL_STATUSES)]
+    found = await here.scoped.histograms([Filter(workflow=name, ended_after=start) for name in ended], _DAYS)
+    histograms = dict(zip(ended, found, strict=True))
+    lines = [_line(name, known.get(name), counts.get(name), histograms.get(name)) for name in names]
     return await render(http, "workflows.html", lines=lines, days=_DAYS, queues=queues)
 
 
-async def _line(
-    here: ScopedState, name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, start: datetime
-) -> Line:
-    if counts is None or not any(counts.runs.get(status) for status in FINAL_STATUSES):
+def _line(name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, found: Histogram | None) -> Line:
+    if found is None:
         return Line(name, info, counts)
-    found = await here.engine.histogram(Filter(workflow=name, ended_after=start), _DAYS)
     failed = sum(one.failed for one in found.columns)
     ended = failed + sum(one.completed + one.cancelled for one in found.columns)
     days = chart(columns_of(found, lambda *_: ""), _DAYS_PX) if ended else None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -141,6 +142,7 @@ async def question_of(
     reason: str = "",
     sheet: str = "",
     is_sheet_open: bool = False,
+    run: RunSnapshot | None = None,
 ) -> Question:
     """Return everything that a page shows of a request.
 
@@ -152,11 +154,10 @@ async def question_of(
         reason: the submitted reason.
         sheet: the dialog in which it was entered.
         is_sheet_open: whether to open that dialog again.
+        run: of the request, if the caller has it.
     """
-    try:
-        run: RunSnapshot | None = (await here.engine.get(request.run_id)).read()
-    except RunNotFoundError:
-        run = None
+    with suppress(RunNotFoundError):
+        run = run or (await here.engine.get(request.run_id)).read()
     can_skip = request.kind == "attention" and isinstance(request.payload, dict) and "step" in request.payload
     is_editable = request.kind == "approval" and request.schema_ is not None
     has_form = request.status == "open" and (request.kind == "input" or can_skip or is_editable)

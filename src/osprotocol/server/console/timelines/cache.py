@@ -49,6 +49,8 @@ class TimelineCache:
         self._timeline_by_key.move_to_end(key)
         while heads := await engine.read_heads(run_id, timeline.event, _EVENTS_PER_READ):
             timeline.feed(heads)
+            if len(heads) < _EVENTS_PER_READ:
+                break
         while len(self._timeline_by_key) > _MAX_TIMELINES or (
             len(self._timeline_by_key) > 1 and sum(len(one.bars) for one in self._timeline_by_key.values()) > _MAX_BARS
         ):
