@@ -190,4 +190,7 @@ async def test_each_effect_happens_once_and_only_when_it_may(
         shop.run = await shop.client.get(started.id)
         expected = await globals()[event](shop)
         await shop.finish_step()
+        # A cancelled root does not wait for its child's cleanup, which a restored worker may claim only afterwards.
+        for child in (await shop.client.runs(parent=shop.run.id)).items:
+            await (await shop.client.get(child.id)).wait()
         assert (await shop.run.wait(), shop.effects) == ("completed" if expected == PAID else "cancelled", expected)
