@@ -16,8 +16,8 @@ from tests.server.security.world import world
 pytestmark = pytest.mark.postgres
 
 MOST_TRIPS = 20
-ROWS = MOST_TRIPS + 1
-"""So that a trip for each row is too many."""
+ROWS = 14
+"""Each page takes 7 trips for its frame, so one more for each row is too many."""
 LEFT_OUT = ("/static/", "/sign-in/sso", "/files/", "/settings/slack")
 """Files, and pages that need another service."""
 TABS = ("logs", "values", "events", "requests", "audit")
@@ -90,6 +90,7 @@ async def test_every_page_takes_at_most_twenty_trips(server, monkeypatch):
         }
         paths |= {f"/inbox?view=all&at={request.id}"}
         monkeypatch.setattr(PostgresReader, "_query", noted)
+        monkeypatch.setattr("osprotocol.server.outage._SLOW_S", 3_600)  # or a slow page would probe the database
         too_many = {}
         for path in sorted(paths):
             trips.clear()

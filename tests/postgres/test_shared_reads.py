@@ -12,9 +12,10 @@ from osprotocol import Context, connect, current_step, step, workflow
 from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.replication import Replication
 from osprotocol.errors import StoreError
-from tests.postgres.harness import empty_databases
+from tests.postgres.harness import connect_shared, empty_databases
 from tests.postgres.pooler import PGBOUNCER, Pooler
 from tests.processes.waiting import until
+from tests.server.security.world import RawStream, world
 
 pytestmark = pytest.mark.postgres
 
@@ -188,3 +189,27 @@ async def test_a_hundred_followers_poll_together_and_get_the_last_part(url, trip
         finally:
             go.set()
         assert [rest[0].data for rest in await asyncio.gather(*map(everything_in, streams))] == 100 * ["last"]
+
+
+async def test_parts_over_http_share_their_check_of_the_rights(url, trips):
+    go = asyncio.Event()
+
+    @step
+    async def answer() -> None:
+        for number in range(100):
+            current_step().send(f"word{number} ")
+        await go.wait()
+
+    @workflow(name="shared-reads.http")
+    async def chat(ctx: Context) -> None:
+        await ctx.step(answer)
+
+    async with world(given=connect_shared(url)) as made:
+        run, token = await made.client.start(chat), made.secrets["admin"]
+        stream = RawStream(made.app, f"/api/v1/runs/{run.id}/events", {"Authorization": f"Bearer {token}"})
+        try:
+            await stream.until(b"word98")
+            assert sum(one.count("find_setting") for one in trips) < 20
+        finally:
+            go.set()
+            await stream.close()
