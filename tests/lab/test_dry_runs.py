@@ -21,7 +21,7 @@ _HINTS = ("oldest_message", "runs_of_key", "has_kept_parts")
 def with_dry_runs(patch):
     """Precede all work with dry runs that stop anywhere. Returns the reads that a write has changed unnoticed."""
     chance, batch, answers, unnoticed = random.Random(0), [], {}, []
-    begin, execute = Store._begin, SqliteTransaction.execute
+    commit, execute = Store.commit, SqliteTransaction.execute
 
     def read(real, need):
         return real.connection.execute(QUERIES[need[0]], need[1]).fetchall()
@@ -36,10 +36,13 @@ def with_dry_runs(patch):
         for work in works:
             dry.lacks_answers(work)
 
-    def noting(store, connection, operations):
+    def noting(store, operations):
         batch[:] = operations
         answers.clear()
-        return begin(store, connection, operations)
+        try:
+            return commit(store, operations)
+        finally:
+            batch.clear()  # or the operations would keep their listeners alive
 
     def run(real, operation):
         if operation in batch[:2]:
@@ -57,7 +60,7 @@ def with_dry_runs(patch):
         execute(real, query, *arguments)
         unnoticed.extend((query, need) for need, rows in before.items() if read(real, need) != rows)
 
-    patch.setattr(Store, "_begin", noting)
+    patch.setattr(Store, "commit", noting)
     for name, method in (("run", run), ("for_each", for_each), ("execute", checked)):
         patch.setattr(SqliteTransaction, name, method)
     return unnoticed
