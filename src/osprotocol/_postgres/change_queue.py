@@ -26,6 +26,10 @@ class ChangeQueue(Wakeup):
         events = change.events if before is None else [*before.events, *change.events]
         self._changes[key] = Change(change.state, events)
 
+    def report_writes(self, is_on: bool) -> bool:
+        """Nothing to do: every commit is signalled."""
+        return True
+
     def notify(self) -> None:
         """Wake the event loop."""
         self.is_notified = True
