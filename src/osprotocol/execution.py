@@ -267,6 +267,8 @@ class Execution(Generic[R_co]):
                 self._tell_attention(self._update)
             future = asyncio.get_running_loop().create_future()
             self._waiting = (*self._waiting, future)
+            if self._engine.notices.on_pending is not None:
+                self._engine.notices.on_pending()
             if self._engine.notices.on_wait is not None and not has_timeout:
                 self._engine.notices.on_wait(self, future)
             if (step := running.get()) is None or isinstance(step, OwnCode):

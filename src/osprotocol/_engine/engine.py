@@ -198,6 +198,7 @@ class EmbeddedEngine:
             self.worker.on_joined = self.timers.sweep
             await self._membership.join()
         else:
+            self.notices.on_pending = self.router.feed.hurry
             with contextlib.suppress(OSProtocolError):  # a client that only reads may lack write access
                 await reap_dead(self.store, self.writer, None)
         self.router.feed.ensure()

@@ -1,4 +1,4 @@
-"""Being told by the operating system that a file was written, so that an idle process need not look.
+"""Being told by the operating system that a file was touched or written, so that an idle process need not look.
 
 inotify on Linux, kqueue on macOS. Where neither can be had the caller looks from time to time instead.
 """
@@ -16,7 +16,7 @@ from typing import Any
 
 from osprotocol._store.interface import WriteWatcher
 
-_IN_MODIFY = 0x2
+_IN_MODIFY, _IN_CLOSE_WRITE = 0x2, 0x8
 _IN_NONBLOCK_CLOEXEC = os.O_NONBLOCK | getattr(os, "O_CLOEXEC", 0)
 
 
@@ -24,13 +24,17 @@ class _Inotify:
     is_exact = False
 
     def __init__(self, path: Path) -> None:
-        libc = ctypes.CDLL(None, use_errno=True)
-        self._descriptor = int(libc.inotify_init1(_IN_NONBLOCK_CLOEXEC))
+        self._libc, self._path = ctypes.CDLL(None, use_errno=True), os.fsencode(path)
+        self._descriptor = int(self._libc.inotify_init1(_IN_NONBLOCK_CLOEXEC))
         if self._descriptor < 0:
             raise OSError(ctypes.get_errno(), "inotify_init1")
-        if libc.inotify_add_watch(self._descriptor, os.fsencode(path), _IN_MODIFY) < 0:
+        if not self.report_writes(False):
             os.close(self._descriptor)
             raise OSError(ctypes.get_errno(), "inotify_add_watch")
+
+    def report_writes(self, is_on: bool) -> bool:
+        events = _IN_CLOSE_WRITE | _IN_MODIFY * is_on
+        return bool(self._libc.inotify_add_watch(self._descriptor, self._path, events) >= 0)
 
     def fileno(self) -> int:
         return self._descriptor
@@ -57,13 +61,18 @@ class _Kqueue:
         module: Any = select
         self._file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         self._queue = module.kqueue()
+        self.report_writes(False)
+
+    def report_writes(self, is_on: bool) -> bool:
+        module: Any = select
         event = module.kevent(
             self._file,
             filter=module.KQ_FILTER_VNODE,
             flags=module.KQ_EV_ADD | module.KQ_EV_CLEAR,
-            fflags=module.KQ_NOTE_WRITE | module.KQ_NOTE_EXTEND,
+            fflags=module.KQ_NOTE_ATTRIB | (module.KQ_NOTE_WRITE | module.KQ_NOTE_EXTEND) * is_on,
         )
         self._queue.control([event], 0)
+        return True
 
     def fileno(self) -> int:
         return int(self._queue.fileno())
@@ -77,6 +86,14 @@ class _Kqueue:
         # Kept open until here: POSIX locks of a file go when any descriptor of it is closed. SQLite locks the
         # database and its shared-memory file, not the log that is watched, so closing this one drops none.
         os.close(self._file)
+
+
+def touch(path: str) -> None:
+    """Signal to the watches on a file, as anyone may who can write it. The process loses its POSIX locks on it."""
+    if sys.platform == "darwin":
+        os.utime(path)
+    else:  # inotify would not tell a new time from the deletion of the file
+        os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
 
 
 def watch_file(path: Path) -> WriteWatcher | None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import logging
 import os
 import struct
 import sys
@@ -24,6 +25,7 @@ import apsw
 from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
 from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
+from osprotocol._sqlite.filewatch import touch
 from osprotocol.errors import EngineError
 
 try:
@@ -39,12 +41,17 @@ _MEMORY: Final = 128, 1
 """Of the shared memory: somebody uses it, so that it is not begun anew."""
 _WRITING: Final = 1 << 62
 """Of the database, far behind its end: who writes. Worker N has the Nth byte behind it for as long as it lives."""
+_PRESENT: Final = _WRITING - 1
+"""Of the database: shared by the processes that understand `signal_commit`."""
+_LOG_WRITER: Final = 120
+"""Of the shared memory: SQLite's own lock for writing, which other programs take too."""
 
 _IS_MAC = sys.platform == "darwin"
 _SET: Final = 90 if _IS_MAC else 37
 _GET: Final = 92 if _IS_MAC else 36
 _FLOCK: Final = struct.Struct("qqihh" if _IS_MAC else "hhqqi4x")
-_SHORTEST_PAUSE_S = 0.000_05
+_SHORTEST_PAUSE_S = 0.000_25
+"""About half a commit. Earlier tries only take the processor from the writer."""
 _LONGEST_PAUSE_S = 0.002
 
 
@@ -74,6 +81,7 @@ class FileLocks:
             on_error.callback(os.close, self._memory)
             self._take(self._file, fcntl.F_RDLCK, *_SHARED)
             self._take(self._memory, fcntl.F_RDLCK, *_MEMORY)
+            self._take(self._file, fcntl.F_RDLCK, _PRESENT, 1)
             on_error.pop_all()
 
     # ------------------------------------------------------------------ writing and reading
@@ -92,6 +100,18 @@ class FileLocks:
         """Let others write."""
         _lock(self._file, fcntl.F_UNLCK, _WRITING, 1)
         self._turn.release()
+
+    def is_anyone_writing(self) -> bool:
+        """Whether what is in the log may yet become a commit."""
+        return self._turn.locked() or _is_taken(self._file, _WRITING) or _is_taken(self._memory, _LOG_WRITER)
+
+    def signal_commit(self) -> None:
+        """Wake the other stores, if there are any, through the log: it is the one file without locks."""
+        try:
+            if self._stores > 1 or _is_taken(self._file, _PRESENT):
+                touch(f"{self.path}-wal")
+        except OSError as error:  # the commit stands, and their poll finds it
+            logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[None]:
@@ -136,9 +156,7 @@ class FileLocks:
         """Whether the process of a worker lives, frozen or not."""
         if self._workers[worker]:
             return True  # one's own locks are not in one's way
-        asked = _FLOCK.pack(*_order(fcntl.F_WRLCK, _WRITING + worker, 1))
-        answer = _FLOCK.unpack(fcntl.fcntl(self._file, _GET, asked))
-        return bool(answer[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
+        return _is_taken(self._file, _WRITING + worker)
 
     # ------------------------------------------------------------------ beginning and end
 
@@ -181,6 +199,11 @@ class FileLocks:
 
 def _order(kind: int, start: int, length: int) -> tuple[int, int, int, int, int]:
     return (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
+
+
+def _is_taken(descriptor: int, byte: int) -> bool:
+    answer = _FLOCK.unpack(fcntl.fcntl(descriptor, _GET, _FLOCK.pack(*_order(fcntl.F_WRLCK, byte, 1))))
+    return bool(answer[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
 
 
 def _lock(descriptor: int, kind: int, start: int, length: int) -> bool:

@@ -254,6 +254,7 @@ class Store:
         finally:
             self._end_turn()
         assert transaction is not None
+        self.locks.signal_commit()
         group.complete(transaction, self)
         return None
 
@@ -362,9 +363,10 @@ class Store:
         if 0 in touched:  # the events by which we would notice the end of a deleted run are gone too
             touched |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
         mine = self.interest.watched_among(touched) | (touched & self.owned.keys())
-        ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
-        self.ready += ready
-        self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
+        if self.owner is not None:  # a worker looks for all that is ready or due when it joins
+            ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
+            self.ready += ready
+            self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
         changes = {}
         for key in sorted(mine):
             try:
@@ -415,7 +417,8 @@ class Store:
             self.lock.release()
 
     def is_behind(self) -> bool:
-        if not self.lock.acquire(blocking=False):
+        # In this order: once a writer has let go, its commit is visible.
+        if self.locks.is_anyone_writing() or not self.lock.acquire(blocking=False):
             return True
         try:
             return bool(self._connected().execute("PRAGMA data_version").get != self._data_version)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from osprotocol._foundation.clock import loop_s
 from osprotocol._store.interface import Store, WriteWatcher
 from osprotocol._store.transaction import Change
 from osprotocol._store.writer import Writer
@@ -13,18 +12,19 @@ from osprotocol._tracing.error_log import ErrorLog
 
 _POLL_S = 0.025
 _SOON_S = 0.001
-"""The polling interval with an exact signal: its commit is readable unless one of our own is in flight."""
+"""A signalled commit is readable unless one of our own is in flight. Then it is read so much later."""
 _DROPPED_S = 0.005
 """Code that only starts a run has dropped its handle by then, and needs no connection that listens."""
-_AWAKE_S = 0.5
-_WRITTEN_S = 10.0
+_MOST_NEEDLESS = 8
+"""After so many signals in a row that brought nothing for this process, it waits for the next poll.
+While it keeps committing, it only polls: the signals are its own, and each commit reads those of others anyway."""
 
 
 class ChangeFeed:
-    """Polls for the commits of other processes, as long as anything in this process depends on them.
+    """Reads the commits of other processes when they are signalled, as long as anything here depends on them.
 
-    The system signals writes to the log. After a signal, the feed polls every few milliseconds for a while, because a
-    commit becomes visible only some time after its first write. It does not poll while nothing is written.
+    On SQLite a commit may lack its signal: its writer is an older release, or has died. So the first write to the log
+    also starts a poll, which continues until nobody writes. Without a watch, it never ends.
     """
 
     def __init__(
@@ -37,13 +37,11 @@ class ChangeFeed:
         self._waking: asyncio.TimerHandle | None = None
         self._stopped = False
         self._watch = watch
-        is_exact = watch is not None and watch.is_exact
-        self._pause_s = _SOON_S if is_exact else _POLL_S
-        self._awake_s, self._written_s = (0.0, 0.0) if is_exact else (_AWAKE_S, _WRITTEN_S)
+        self._is_exact = watch is not None and watch.is_exact
+        self._pause_s = _SOON_S if self._is_exact else _POLL_S
         self._errors = ErrorLog()
-        self._asleep = False
-        self._commits = 0
-        self._until_s = self._hurried_until_s = 0.0
+        self._asleep = self._is_listening = False
+        self._commits = self._external_commits = self._needless = 0
         self._loop = asyncio.get_running_loop()
 
     def ensure(self) -> None:
@@ -52,32 +50,49 @@ class ChangeFeed:
         if self._store.is_resting and self._waking is None and not self._stopped and interest.is_interested():
             self._waking = self._loop.call_later(_DROPPED_S, self._wake_store)
         if self._handle is None and not self._asleep and not self._stopped and interest.is_interested():
-            self._until_s = max(self._until_s, loop_s(self._loop) + self._awake_s)
-            self._handle = self._loop.call_later(self._pause_s, self._poll)
+            self._poll_in(self._pause_s)
+            self._listen(not self._is_exact and self._needless < _MOST_NEEDLESS)
 
     def hurry(self) -> None:
-        """Poll often for a moment, for the answer of another process. Otherwise its interval and ours add up."""
-        self._hurried_until_s = loop_s(self._loop) + 2 * _POLL_S
-        if self._handle is not None and self._pause_s > _SOON_S and not self._stopped:
-            due_s = min(self._handle.when(), loop_s(self._loop) + _SOON_S)
-            self._handle.cancel()
-            self._handle = self._loop.call_at(due_s, self._poll)
+        """Heed the next signals, because a caller waits for another process."""
+        self._needless = 0
+        if self._handle is not None and not self._is_exact:
+            self._listen(True)
 
     def _wake_store(self) -> None:
         self._waking = None
         if self._store.interest.is_waiting():
             self._store.follow()
 
+    def _listen(self, is_on: bool) -> None:
+        if self._watch is not None and is_on != self._is_listening:
+            self._is_listening = is_on
+            if is_on:
+                self._loop.add_reader(self._watch.fileno(), self._on_signal, self._watch)
+            else:
+                self._loop.remove_reader(self._watch.fileno())
+
+    def _poll_in(self, seconds: float) -> None:
+        if self._handle is not None:
+            self._handle.cancel()
+        self._asleep, self._handle = False, self._loop.call_later(seconds, self._poll)
+
     def _poll(self) -> None:
-        self._handle = None
-        is_read = self._deliver()
-        if self._stopped or not self._store.interest.is_interested():
-            return
-        if self._watch is not None and is_read and loop_s(self._loop) >= self._until_s:
-            self._sleep(self._watch)
-        else:
-            is_hurried = loop_s(self._loop) < self._hurried_until_s
-            self._handle = self._loop.call_later(_SOON_S if is_hurried else self._pause_s, self._poll)
+        is_read, store, watch = self._deliver(), self._store, self._watch
+        if store.commits == self._commits:
+            self._needless = 0
+        commits = store.commits, store.external_commits
+        is_quiet = is_read and (self._is_exact or commits == (self._commits, self._external_commits))
+        self._handle, (self._commits, self._external_commits) = None, commits
+        is_wanted = not self._stopped and store.interest.is_interested()
+        self._listen(is_wanted and (is_read if self._is_exact else self._needless < _MOST_NEEDLESS))
+        if is_wanted and is_quiet and watch is not None and watch.report_writes(True):
+            watch.drain()
+            self._asleep = True
+            if store.is_behind():
+                self._on_signal(watch)  # written between the last poll and the start of the watch
+        elif is_wanted:
+            self._poll_in(self._pause_s)
 
     def _deliver(self) -> bool:
         """Distribute what other processes have committed. Return False if it cannot be read now."""
@@ -87,41 +102,29 @@ class ChangeFeed:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:
-            if changes:
-                self._until_s = loop_s(self._loop) + self._awake_s
+            if changes or self._store.ready:
+                self._needless = 0
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)
         return changes is not None
 
-    def _sleep(self, watch: WriteWatcher) -> None:
+    def _on_signal(self, watch: WriteWatcher) -> None:
+        if self._asleep and not self._is_exact:
+            watch.report_writes(False)
+            self._poll_in(_POLL_S)
         watch.drain()
-        self._asleep, self._commits = True, self._store.commits
-        self._loop.add_reader(watch.fileno(), self._on_written)
-        if self._store.is_behind():
-            self._on_written()  # written between the last poll and the start of the watch
-
-    def _on_written(self) -> None:
-        assert self._watch is not None
-        if self._watch.is_exact:
-            self._watch.drain()
-            if self._deliver():
-                return
-        self._loop.remove_reader(self._watch.fileno())
-        self._asleep = False
-        if self._store.commits == self._commits:
-            # Another process writes. Its commit is visible only after its sync, which is long on a slow disk.
-            self._until_s = loop_s(self._loop) + self._written_s
-        if self._watch.is_exact and self._handle is None:
-            self._poll()
-        else:
-            self.ensure()
+        self._needless += 1
+        if not self._deliver():
+            self._listen(False)
+            self._poll_in(_SOON_S)
+        elif self._needless >= _MOST_NEEDLESS and not self._is_exact:
+            self._listen(False)
 
     def stop(self) -> None:
         self._stopped = True
         for handle in filter(None, (self._handle, self._waking)):
             handle.cancel()
         if self._watch is not None:
-            if self._asleep:
-                self._loop.remove_reader(self._watch.fileno())
+            self._listen(False)
             self._watch.close()
             self._watch = None

@@ -233,16 +233,19 @@ class Store(Protocol):
 
 
 class WriteWatcher(Protocol):
-    """A file descriptor that becomes readable when another process has written.
+    """A file descriptor that becomes readable when another process signals a commit.
 
     Attributes:
-        is_exact: the write is visible at once; otherwise it becomes visible some time later.
+        is_exact: every commit is signalled.
     """
 
     is_exact: bool
 
     def fileno(self) -> int:
         """Return the descriptor."""
+
+    def report_writes(self, is_on: bool) -> bool:
+        """Set whether any write counts as a signal, although its commit is not visible yet. False if that failed."""
 
     def drain(self) -> None:
         """Consume the pending signals, so that the descriptor is no longer readable."""

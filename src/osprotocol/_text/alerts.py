@@ -74,12 +74,14 @@ class Alerts:
     Attributes:
         command: how to invoke `osp` for these runs.
         is_silent: suppresses all alerts.
+        on_pending: called when a caller begins to wait for the end of a run.
         on_wait: for tests: called with each run that is awaited without a timeout, and the future that ends the wait.
     """
 
     def __init__(self) -> None:
         self.command = "osp"
         self.is_silent = False
+        self.on_pending: Callable[[], None] | None = None
         self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
         self._series: dict[_Kind, _Series] = {}
         self._stack_logged_at: dict[_Kind, float] = {}

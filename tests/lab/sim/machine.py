@@ -88,6 +88,12 @@ class SimLocks(FileLocks):
     def end_writing(self) -> None:
         """Nobody waits for it."""
 
+    def is_anyone_writing(self) -> bool:
+        return False
+
+    def signal_commit(self) -> None:
+        """The world tells the watches."""
+
     @contextlib.contextmanager
     def reading(self) -> Iterator[None]:
         yield
@@ -143,6 +149,9 @@ class SimWatch:
 
     def fileno(self) -> int:
         return self._number
+
+    def report_writes(self, is_on: bool) -> bool:
+        return True
 
     def drain(self) -> None:
         self.is_pending = False
