@@ -272,6 +272,8 @@ def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> a
             set_durability(connection, durability)
             connection.execute("PRAGMA fullfsync = 1; PRAGMA checkpoint_fullfsync = 1; PRAGMA trusted_schema = 0")
             connection.execute("PRAGMA cache_size = -4000; PRAGMA temp_store = MEMORY")
+            # Plans ignore the bound values. Otherwise many statements are compiled anew for each execution.
+            connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
             # A long read makes the log grow. This shrinks it afterwards, to four times its usual size.
             connection.pragma("journal_size_limit", 16 << 20)
             return connection
