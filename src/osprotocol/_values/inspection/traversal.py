@@ -76,8 +76,14 @@ def is_too_deep(data: bytes) -> bool:
     """Whether JSON text is nested deeper than JSON_DEPTH."""
     if data.count(b"[") + data.count(b"{") <= limits.JSON_DEPTH:
         return False
-    structure = data.replace(b"\\\\", b"").replace(b'\\"', b"").translate(None, _NOT_STRUCTURE).replace(b'""', b"")
-    brackets = b"".join(structure.split(b'"')[::2]).translate(_AS_LISTS)
+    if b"\\" in data:
+        data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
+    structure = data.translate(_AS_LISTS, _NOT_STRUCTURE)
+    if 2 * structure.count(b'""') != structure.count(b'"'):  # a text has a bracket
+        structure = b"".join(structure.replace(b'""', b"").split(b'"')[::2])
+    brackets = structure.translate(None, b'"')
     for _ in range(limits.JSON_DEPTH):
         brackets = brackets.replace(b"[]", b"")  # the innermost level
-    return bool(brackets)
+        if not brackets:
+            return False
+    return True
