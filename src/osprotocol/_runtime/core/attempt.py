@@ -113,10 +113,12 @@ class Attempt:
     Attributes:
         intercept: for `testing.verify`: returns the definition to execute for a step.
         assumed: the patches that a rehearsal takes without a record.
+        task_result: the JSON and the value that a task's step returned, if its run can store the same JSON.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
     assumed: frozenset[str] = frozenset()
+    task_result: tuple[bytes, Any] | None = None
     _claim: ClassVar[type[Claim]] = Claim
     _buffer: ClassVar[type[WriteBuffer]] = WriteBuffer
 
@@ -145,6 +147,11 @@ class Attempt:
     def matcher(self) -> Matcher:
         """Compares the calls of its code with the records."""
         return Matcher(self.caller)
+
+    def keep_task_result(self, definition: StepDefinition, outcome: tuple[bytes, Any]) -> None:
+        """Spare a task's run the checks that its step's result has passed. No user code comes between the two."""
+        if definition.result.annotation == self.claim.workflow.output.annotation:
+            self.task_result = outcome
 
     def local(self, kind: type[T]) -> T:
         """Return this attempt's instance of a class in which an operation or an adapter keeps its own state."""

@@ -51,6 +51,7 @@ from osprotocol._values.annex import LAST
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES
+from osprotocol._values.serialization.codec import Stable
 from osprotocol.errors import (
     InvalidValueError,
     NotAwaitedError,
@@ -356,7 +357,10 @@ async def _try(
             value = await _in_thread(call, variables, args, kwargs, current)
         if branch.is_withdrawn and not attempt.cancellation.is_delivered:
             raise Withdrawn  # the step has caught its cancellation
-        return (outcome := definition.result.dump(value, partial(report_losses, attempt)))
+        outcome = definition.result.dump(value, partial(report_losses, attempt))
+        if type(outcome) is Stable and attempt.claim.workflow._is_task:
+            attempt.keep_task_result(definition, outcome)
+        return outcome
     except (SystemExit, KeyboardInterrupt) as error:
         raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
     except asyncio.CancelledError as error:

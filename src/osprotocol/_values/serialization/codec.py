@@ -82,6 +82,13 @@ class _Checked(NamedTuple):
     notes: Notes
     losses: list[Loss]
     changes: list[Loss]
+    is_stable: bool = False
+
+
+class Stable(tuple[bytes, Any]):
+    """What `dump` returns for plain data that came back equal, without user code: a second dump gives the same JSON."""
+
+    __slots__ = ()
 
 
 class _Drained(NamedTuple):
@@ -266,7 +273,7 @@ class Codec(Generic[T]):
             checked = usual
 
         # Annotate, and report what no note brings back.
-        data, back, notes, losses, changes = checked
+        data, back, notes, losses, changes, is_stable = checked
         data += annex_for(notes).encode() if notes else b""
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
@@ -275,7 +282,7 @@ class Codec(Generic[T]):
         has_sets = self._is_input and (classes & SETS or (self._compiled and self._compiled.has_sets))
         if has_sets and not any(map(is_lazy, classes - {range})):  # an iterator cannot be read again
             data = with_former(data, self.dump, given)
-        return data, back
+        return Stable((data, back)) if is_stable else (data, back)
 
     def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
         classes = {type(value)} if type(value) in SCALARS else classes_in(value)
@@ -363,7 +370,8 @@ class Codec(Generic[T]):
             is_plain and (compiled is None or compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
         )
         if is_simple and is_equal(value, back):
-            return _Checked(data, back, {}, [], [])
+            is_builtin = compiled is None or (compiled.is_simple_if_plain and not compiled.has_serializers)
+            return _Checked(data, back, {}, [], [], is_plain and is_builtin and way is _USUAL)
         if is_plain and compiled is None:
             self._check_undeclared(value, "$", 0)
         trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
