@@ -1,8 +1,12 @@
 """A task may return what cannot be stored, if it says that nobody wants its result."""
 
+from typing import Annotated
+
 import pytest
+from pydantic import AfterValidator
 
 from osprotocol import task
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import RunFailedError
 
 
@@ -39,3 +43,14 @@ def test_the_error_for_a_wanted_result_names_the_way_out(osp, function, keep):
 def test_work_that_was_not_done_is_not_dropped(osp):
     with pytest.raises(RunFailedError, match="is not valid"):
         task(name="results.lazy")(lazy).delay().result()
+
+
+@pytest.mark.parametrize(("kind", "count"), [(list[dict], 1), (Annotated[list[dict], AfterValidator(list)], 2)])
+def test_a_plain_result_is_checked_once_unless_its_type_has_user_code(osp, monkeypatch, kind, count):
+    def rows() -> kind:
+        return [{"id": 1}]
+
+    checked, check = [], Codec._check
+    monkeypatch.setattr(Codec, "_check", lambda codec, *given: checked.append(codec.what) or check(codec, *given))
+    assert task(name=f"results.rows{count}")(rows).delay().result() == [{"id": 1}]
+    assert sum(what.startswith("result") for what in checked) == count

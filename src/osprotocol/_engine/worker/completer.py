@@ -55,11 +55,13 @@ class Completer:
         if attempt.replay.recorded and attempt.stop_if_unclaimed("it returned"):
             return
         try:
-            data = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))[0]
+            dumped = attempt.task_result
+            if dumped is None or dumped[1] is not result:
+                dumped = attempt.claim.workflow.output.dump(result, partial(report_losses, attempt))
         except OSProtocolError as invalid:
             self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
-        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.out.storable(data)))
+        self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.out.storable(dumped[0])))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
         """End an attempt whose code raised."""
