@@ -79,7 +79,7 @@ class ChangeFeed:
 
     def _poll(self) -> None:
         is_read, store, watch = self._deliver(), self._store, self._watch
-        if store.commits == self._commits:
+        if is_read and store.commits == self._commits:
             self._needless = 0
         commits = store.commits, store.external_commits
         is_quiet = is_read and (self._is_exact or commits == (self._commits, self._external_commits))
