@@ -98,7 +98,7 @@ async def test_a_commit_without_a_signal_is_noticed(path, instead) -> None:
 
 
 async def test_a_signal_that_fails_leaves_the_commit_to_the_poll(path, monkeypatch) -> None:
-    monkeypatch.setattr("osprotocol._sqlite.locks.touch", Mock(side_effect=PermissionError))
+    monkeypatch.setattr("osprotocol._sqlite.locks._touch", Mock(side_effect=PermissionError))
     async with following(path) as engine:
         await until(lambda: engine.router.feed._asleep)
         with closing(open_store(path)) as other:
@@ -128,6 +128,8 @@ async def test_the_poll_lasts_as_long_as_somebody_writes(path, is_ours) -> None:
 
 
 async def test_a_bystander_does_not_read_after_every_commit(path, monkeypatch) -> None:
+    """Also if it defines a callback, for which it loads every run that changes."""
+    monkeypatch.setattr("osprotocol._engine.worker.callbacks.Callbacks.may_call", True)
     monkeypatch.setattr(change_feed, "_POLL_S", _NEVER_S)
     async with following(path) as engine, terminal(path):
         for number in range(50):

@@ -88,14 +88,6 @@ class _Kqueue:
         os.close(self._file)
 
 
-def touch(path: str) -> None:
-    """Signal to the watches on a file, as anyone may who can write it. The process loses its POSIX locks on it."""
-    if sys.platform == "darwin":
-        os.utime(path)
-    else:  # inotify would not tell a new time from the deletion of the file
-        os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
-
-
 def watch_file(path: Path) -> WriteWatcher | None:
     """A watch on a file; None where the system offers none."""
     try:

@@ -25,7 +25,6 @@ import apsw
 from osprotocol._foundation.clock import monotonic_s, stand_still
 from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
 from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
-from osprotocol._sqlite.filewatch import touch
 from osprotocol.errors import EngineError
 
 try:
@@ -109,7 +108,7 @@ class FileLocks:
         """Wake the other stores, if there are any, through the log: it is the one file without locks."""
         try:
             if self._stores > 1 or _is_taken(self._file, _PRESENT):
-                touch(f"{self.path}-wal")
+                _touch(f"{self.path}-wal")
         except OSError as error:  # the commit stands, and their poll finds it
             logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
 
@@ -195,6 +194,14 @@ class FileLocks:
     def _take(self, descriptor: int, kind: int, start: int, length: int) -> None:
         if not _wait(descriptor, kind, start, length, monotonic_s() + BUSY_MS / 1_000):
             raise locked_error(self.path)
+
+
+def _touch(path: str) -> None:
+    """Signal to the watches on a file, as anyone may who can write it. The process loses its POSIX locks on it."""
+    if _IS_MAC:
+        os.utime(path)
+    else:  # inotify would not tell a new time from the deletion of the file
+        os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
 
 
 def _order(kind: int, start: int, length: int) -> tuple[int, int, int, int, int]:

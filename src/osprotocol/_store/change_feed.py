@@ -102,7 +102,7 @@ class ChangeFeed:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:
-            if changes or self._store.ready:
+            if not self._is_exact and (self._store.ready or self._store.interest.watched_among(set(changes), False)):
                 self._needless = 0
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)
