@@ -52,6 +52,8 @@ _FLOCK: Final = struct.Struct("qqihh" if _IS_MAC else "hhqqi4x")
 _SHORTEST_PAUSE_S = 0.000_25
 """About half a commit. Earlier tries only take the processor from the writer."""
 _LONGEST_PAUSE_S = 0.002
+_ALONE_S = 0.025
+"""For so long, a process that was alone does not check again. A newcomer's poll finds those commits."""
 
 
 class FileLocks:
@@ -72,6 +74,7 @@ class FileLocks:
         self._turn = threading.Lock()
         self._counting = threading.Lock()
         self._readers = 0
+        self._alone_until_s = 0.0
         self._workers = Counter[int]()
         with contextlib.ExitStack() as on_error:
             self._file = os.open(path, os.O_RDWR | os.O_CLOEXEC)
@@ -106,9 +109,13 @@ class FileLocks:
 
     def signal_commit(self) -> None:
         """Wake the other stores, if there are any, through the log: it is the one file without locks."""
+        if self._stores == 1 and monotonic_s() < self._alone_until_s:
+            return
         try:
             if self._stores > 1 or _is_taken(self._file, _PRESENT):
                 _touch(f"{self.path}-wal")
+            else:
+                self._alone_until_s = monotonic_s() + _ALONE_S
         except OSError as error:  # the commit stands, and their poll finds it
             logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
 
