@@ -8,6 +8,7 @@ from typing import Final
 _BEGIN_US: Final = 1_700_000_000_000_000
 """November 2023: no key is older."""
 _PLACE_BITS: Final = 10
+KEY_BEFORE_AT: Final = f"(extract(epoch FROM at - interval '1 min') * 1e6 - {_BEGIN_US})::bigint << {_PLACE_BITS}"
 
 
 class Keys:
