@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from osprotocol._postgres.address import Address, read_address
 from osprotocol._postgres.connection import Connection, translated
+from osprotocol._postgres.indexes import ADVICE, unfinished_indexes
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.doctor import Finding, examine_values
@@ -28,6 +29,8 @@ def examine(url: str) -> Iterator[Finding]:
         with contextlib.closing(connection), translated(address.shown):
             yield Finding("server", "good", f"PostgreSQL {_setting(connection, 'server_version')}, {address.shown}")
             yield _schema(connection, address)
+            if version_of(connection, address) and (names := ", ".join(unfinished_indexes(connection, address))):
+                yield Finding("indexes", "bad", f"missing or unfinished, which slows queries: {names}; {ADVICE}")
             yield _durability(connection)
             yield _connections(connection)
             yield _transactions(connection)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import re
 from collections.abc import Sequence
 
 from psycopg import errors, sql
@@ -47,24 +48,30 @@ SELECT DISTINCT grantee::text FROM information_schema.role_table_grants
 WHERE table_schema = $1 AND table_name = 'runs' AND privilege_type = 'INSERT'
 AND grantee NOT IN ('PUBLIC', current_user)
 """
-_TABLES = "SELECT oid::regclass::text FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relkind = 'r'"
-_BLOCKERS = """
-SELECT DISTINCT pid FROM pg_locks JOIN pg_class c ON c.oid = relation
-WHERE relnamespace = to_regnamespace($1) AND granted AND pid <> pg_backend_pid()
-AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY pid
+_TABLES = "SELECT relname::text FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relkind::text ~ $2"
+_HOLDERS = """
+SELECT coalesce(pid::text, 'of a prepared transaction'), virtualtransaction FROM pg_locks
+WHERE relation = to_regclass($1) AND granted AND mode <> 'SIReadLock' AND ($2 = 1 OR mode !~ '^(AccessShare|Row)')
+AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 """
-_LOCK_TIMEOUT = "250ms"
-"""Everyone queues behind a waiting lock. This also ends the wait before PostgreSQL aborts someone for a deadlock."""
-_VACUUM_TIMEOUT = "5s"
+CREATE_INDEX = re.compile(r"^CREATE INDEX (\w+) ([^;]+);", re.MULTILINE)
+"""An upgrade leaves these to `indexes.py`. None is unique, so only speed depends on them."""
+REPLACED = "_replaced_in_"
+_DROP_INDEX = re.compile(r"^DROP INDEX ([^;]+);", re.MULTILINE)
+_ALTERED = re.compile(r"(?:TABLE|VIEW|ON|REFERENCES) \{schema\}\.(\w+)")
+_LOCKED_ALONE = ("workers", "messages", "parts", "schedules", "users")
+"""Commits use these both before and after `runs`, so no order is safe: each gets its columns in its own transaction."""
+_LOCK_TIMEOUT_S = 0.4
+"""For all locks together: everyone queues behind them, and after a second PostgreSQL aborts someone for a deadlock."""
+_VACUUM_TIMEOUT_S = 10.0
 """Autovacuum gives way only to a lock that has waited for `deadlock_timeout`, by default a second."""
-_RETRY_DELAY_S = 1.0
-_RETRY_WINDOW_S = 30.0
+_RETRY_DELAY_S, _RETRY_WINDOW_S = 0.5, 30.0
 
 _log = logging.getLogger("osprotocol")
 
 
 def migrate(connection: Connection, address: Address) -> None:
-    """Bring the schema to `SCHEMA_VERSION`, in one transaction that one process wins.
+    """Bring the schema to `SCHEMA_VERSION`, except for the indexes that `indexes.py` builds.
 
     Raises:
         SchemaTooNewError: this code cannot work with what a newer osprotocol made of it.
@@ -73,14 +80,19 @@ def migrate(connection: Connection, address: Address) -> None:
     """
     deadline = monotonic_s() + _RETRY_WINDOW_S
     with translated(address.shown):
-        if version_of(connection, address) >= SCHEMA_VERSION:
-            return
-        connection.begin_long()
+        version = version_of(connection, address)
         try:
-            connection.execute("SET LOCAL enable_seqscan = on")
-            connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
-            _migrate_when_unlocked(connection, address, deadline)
-            connection.end("COMMIT")
+            while version < SCHEMA_VERSION:
+                for tables, script in _transactions(connection, address, version):
+                    connection.begin_long()
+                    connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
+                    if version_of(connection, address) == version:
+                        if version == 0:
+                            _make_schema(connection, address)
+                        _lock(connection, address, tables, deadline)
+                        connection.run_script(script.replace("{schema}", f'"{address.schema}"'))
+                    connection.end("COMMIT")
+                version = version_of(connection, address)
         except errors.InsufficientPrivilege as error:
             role = connection.session.info.user
             advice = f"ask the owner of the database to run 'osp migrate --grant {role}' on this URL"
@@ -91,46 +103,70 @@ def migrate(connection: Connection, address: Address) -> None:
                 connection.end("ROLLBACK")
 
 
-def _migrate_when_unlocked(connection: Connection, address: Address, deadline: float) -> None:
-    """Retry while tables are locked. In between, only the advisory lock is held, so running processes continue."""
+def _transactions(connection: Connection, address: Address, version: int) -> list[tuple[list[str], str]]:
+    """What to lock and what to execute, for each transaction of an upgrade. Only the last changes the version."""
+    script = ""
+    for number in range(version + 1, SCHEMA_VERSION + 1):
+        script += _without_history(connection, number) if version else MIGRATIONS[number]
+        script += f"INSERT INTO {{schema}}.migrations (version, oldest) VALUES ({number}, {OLDEST[number]});"  # noqa: S608
+    if version == 0:
+        return [([], script)]
+    existing, early = [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows], []
+    for table in (one for one in _LOCKED_ALONE if one in existing):
+        additions = re.compile(rf"^ALTER TABLE \{{schema\}}\.{table} ADD COLUMN [^;]+;", re.MULTILINE)
+        if found := "".join(additions.findall(script)):
+            early.append(([table], found.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS")))
+            script = additions.sub("", script)
+    altered = [name for name in dict.fromkeys(_ALTERED.findall(script)) if name in existing]
+    roles = [role for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).rows]
+    script += _grants(connection, address, roles)  # the triggers of older code write into new tables as well
+    return [(altered, ""), *early, (altered, script)]  # the first meets a long transaction before anything has changed
+
+
+def _lock(connection: Connection, address: Address, order: list[str], deadline: float) -> None:
+    """Lock tables and views. Between tries only the advisory lock is held, so running processes continue."""
     has_warned = False
     connection.execute("SAVEPOINT unlocked")
-    while True:
-        try:
-            _migrate(connection, address)
-            return
-        except (errors.LockNotAvailable, errors.DeadlockDetected) as error:
-            connection.execute("ROLLBACK TO unlocked")
-            pids = [str(pid) for (pid,) in connection.execute(_BLOCKERS, (f'"{address.schema}"',)).rows]
-            blockers = f"open transactions on its tables (backend pid {', '.join(pids) or 'unknown'})"
-            if monotonic_s() >= deadline:
-                advice = "end them, or wait for a running pg_dump, and try again"
-                raise StoreError(address.shown, f"not upgraded, because of {blockers}; {advice}") from error
-        if not has_warned:
-            _log.warning("%s: the upgrade waits up to %g s for %s", address.shown, _RETRY_WINDOW_S, blockers)
+    while busy := _first_busy(connection, address, order):
+        name, is_exclusive = busy
+        order.insert(0, order.pop(order.index(name)))  # others may lock it before the rest
+        connection.execute("ROLLBACK TO unlocked")
+        arguments = f'"{address.schema}".{name}', is_exclusive
+        holders = set(connection.execute(_HOLDERS, arguments).rows)
+        stand_still(_RETRY_DELAY_S)  # whoever only queued behind us is done after this
+        pids = ", ".join(sorted(pid for pid, _ in holders & set(connection.execute(_HOLDERS, arguments).rows)))
+        cause = f"open transactions on {name} (backend pid {pids})" if pids else f"constant traffic on {name}"
+        if monotonic_s() >= deadline:
+            advice = "end them or wait for them" if pids else "stop some workers"
+            raise StoreError(address.shown, f"not upgraded, because of {cause}; {advice}, and try again")
+        if pids and not has_warned:
+            _log.warning("%s: the upgrade waits up to %g s for %s", address.shown, _RETRY_WINDOW_S, cause)
             has_warned = True
-        stand_still(_RETRY_DELAY_S)
 
 
-def _migrate(connection: Connection, address: Address) -> None:
-    version = version_of(connection, address)
-    if version == 0:
-        _make_schema(connection, address)
-    elif version < SCHEMA_VERSION:
-        # This lock stops autovacuum, and neither readers nor writers.
-        connection.execute(f"SET LOCAL lock_timeout = '{_VACUUM_TIMEOUT}'")
-        connection.execute(f"LOCK TABLE {', '.join(_tables(connection, address))} IN SHARE UPDATE EXCLUSIVE MODE")
-        connection.execute(f"SET LOCAL lock_timeout = '{_LOCK_TIMEOUT}'")
-        # Now, not between the migrations: a worker that has read it and waits to write would then block us every time.
-        connection.execute(f'LOCK TABLE "{address.schema}".runs IN ACCESS EXCLUSIVE MODE')
-    for number in range(version + 1, SCHEMA_VERSION + 1):
-        connection.run_script(MIGRATIONS[number].replace("{schema}", f'"{address.schema}"'))
-        connection.execute(
-            f'INSERT INTO "{address.schema}".migrations (version, oldest) VALUES ($1, $2)',  # noqa: S608 - a plain name
-            (number, OLDEST[number]),
-        )
-    for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).rows if version else ():
-        _grant(connection, address, role)  # the triggers of older code write into new tables as well
+def _first_busy(connection: Connection, address: Address, names: list[str]) -> tuple[str, bool] | None:
+    """Lock out autovacuum, and then everyone. Return the table that timed out, and whether in the second pass."""
+    for mode, timeout_s in (("SHARE UPDATE", _VACUUM_TIMEOUT_S), ("ACCESS", _LOCK_TIMEOUT_S)):
+        end = monotonic_s() + timeout_s
+        for name in (one for one in names if mode == "ACCESS" or not one.endswith("_view")):
+            lock = f'LOCK "{address.schema}".{name} IN {mode} EXCLUSIVE MODE'
+            if name.endswith("_view"):  # LOCK would include the tables under it; this changes nothing
+                lock = f'ALTER VIEW "{address.schema}".{name} SET SCHEMA "{address.schema}"'
+            try:
+                connection.run_script(f"SET LOCAL lock_timeout = {max(1, int(1_000 * (end - monotonic_s())))}; {lock}")
+            except (errors.LockNotAvailable, errors.DeadlockDetected):
+                return name, mode == "ACCESS"
+    return None
+
+
+def _without_history(connection: Connection, number: int) -> str:
+    """A migration that builds no index, and reads by index. An index that it replaces stays, under another name."""
+    rename = "ALTER INDEX IF EXISTS {{schema}}.{0} RENAME TO {0}" + f"{REPLACED}{number};"
+    script = CREATE_INDEX.sub("", MIGRATIONS[number])
+    script = _DROP_INDEX.sub(lambda drop: "".join(map(rename.format, re.findall(r"\.(\w+)", drop[1]))), script)
+    if number == 4 and not connection.rows("find_setting", ("moved-from",)):
+        script = re.sub(r"(?m)^(WITH|UPDATE) [^;]+;", "", script)  # these repair only rows that came from a file
+    return "".join(f"SET LOCAL enable_{one} = {number <= 4};" for one in ("seqscan", "hashjoin", "mergejoin")) + script
 
 
 def prepare(url: str, roles: Sequence[str]) -> int:
@@ -143,21 +179,21 @@ def prepare(url: str, roles: Sequence[str]) -> int:
     connection = Connection(address, Queries(address.schema))
     with contextlib.closing(connection), translated(address.shown):
         migrate(connection, address)
-        for role in roles:
-            _grant(connection, address, role)
+        connection.begin_long()
+        connection.run_script(_grants(connection, address, roles) + "COMMIT")
         return version_of(connection, address)
 
 
-def _grant(connection: Connection, address: Address, role: str) -> None:
-    for rights in _RIGHTS:
-        names = {"schema": sql.Identifier(address.schema), "role": sql.Identifier(role)}
-        connection.execute(sql.SQL(rights).format(**names).as_string(connection.session))
+def _grants(connection: Connection, address: Address, roles: Sequence[str]) -> str:
+    names = {"schema": sql.Identifier(address.schema), "role": sql.SQL(", ").join(map(sql.Identifier, roles))}
+    return sql.SQL("; ".join(_RIGHTS) + ";").format(**names).as_string(connection.session) if roles else ""
 
 
 def version_of(connection: Connection, address: Address) -> int:
     """The version of the schema; 0 where there is none."""
     table = f'"{address.schema}".migrations'
-    if connection.execute("SELECT to_regclass($1)", (table,)).rows == [(None,)]:
+    # Reading pg_class refreshes the session's cache of names, which a wait for an advisory lock does not.
+    if not connection.execute("SELECT 1 FROM pg_class WHERE oid = to_regclass($1)", (table,)).rows:
         return 0
     newest = connection.execute(f"SELECT version, oldest FROM {table} ORDER BY version DESC LIMIT 1")  # noqa: S608
     version, oldest = newest.rows[0]
@@ -166,13 +202,8 @@ def version_of(connection: Connection, address: Address) -> int:
     return int(version)
 
 
-def _tables(connection: Connection, address: Address) -> list[str]:
-    """The names of a schema's tables, quoted for SQL."""
-    return [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"',)).rows]
-
-
 def _make_schema(connection: Connection, address: Address) -> None:
-    if _tables(connection, address):
+    if connection.execute(_TABLES, (f'"{address.schema}"', "r")).rows:
         problem = f"schema {address.schema} has tables of another program; use another schema with ?schema=NAME"
         raise EngineError(address.shown, problem)
     # IF NOT EXISTS needs the right to create schemas even where the schema exists.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import closing
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated
@@ -100,16 +101,20 @@ async def migrate(
         typer.Option("--grant", metavar="ROLE", help="Role that may use the tables but not change them. Repeatable."),
     ] = None,
 ) -> None:
-    """Create or upgrade the tables in a PostgreSQL database.
+    """Create or upgrade the tables in a PostgreSQL database, and wait for their indexes.
 
     Workers and servers do this when they start, if their role is allowed to.
     """
     if not session.is_shared:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
     require_postgres()
+    from osprotocol._postgres.address import read_address
+    from osprotocol._postgres.indexes import IndexBuilder
     from osprotocol._postgres.migrations import prepare
 
     version = await asyncio.to_thread(prepare, session.address or "", grant or [])
+    with closing(IndexBuilder(read_address(session.address or ""))) as indexes:
+        await asyncio.to_thread(indexes.finish, say)
     session.write({"schemaVersion": version}, f"schema version {version}")
 
 
