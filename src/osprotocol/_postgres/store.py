@@ -25,6 +25,7 @@ from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, l
 from osprotocol._postgres.failover import Failover
 from osprotocol._postgres.follower import Follower
 from osprotocol._postgres.heartbeat import Heartbeat
+from osprotocol._postgres.indexes import IndexBuilder, unfinished_indexes
 from osprotocol._postgres.keys import Keys
 from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.migrations import migrate
@@ -88,6 +89,7 @@ class Store(Follower):
         first = self._new_connection()
         try:
             migrate(first, address)
+            self._queries.lacks_indexes = bool(unfinished_indexes(first, address))
             self._keys = Keys(first.backend)
             self.heartbeat.beat(first, clock)  # so a joining worker can claim orphaned runs at once
             self._skip_journal(first)
@@ -119,6 +121,7 @@ class Store(Follower):
             is_needed=lambda: self.interest.is_waiting(),
             own_backends=self._writers.backends,
         )
+        self._indexes = IndexBuilder(address, self._queries)
 
     def _new_connection(self) -> Connection:
         return Connection(self.address, self._queries)
@@ -161,6 +164,7 @@ class Store(Follower):
             if self._closed:
                 return
             self._closed = True
+        self._indexes.close()
         self._caller_commits.close()
         self._listener.close()
         for reader in self._readings:
