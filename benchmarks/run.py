@@ -13,11 +13,17 @@ from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
 
-from suite import machine, page, queues_part, shapes_part, sqlite_part, tasks_part
+from suite import deployed_part, machine, page, queues_part, shapes_part, sqlite_part, tasks_part
 from suite.part import Plan
 from suite.places import CHECKOUT, DATA, PAGE, README, WORK
 
-PARTS = {"tasks": tasks_part, "queues": queues_part, "shapes": shapes_part, "sqlite": sqlite_part}
+PARTS = {
+    "tasks": tasks_part,
+    "deployed": deployed_part,
+    "queues": queues_part,
+    "shapes": shapes_part,
+    "sqlite": sqlite_part,
+}
 ROUNDS = {"full": 3, "quick": 1}
 
 

@@ -11,7 +11,7 @@ from tests.patience import PATIENCE_S
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
     from shapes.shape import Row
-    from suite import page, queues_part, report, servers, shapes_part, tasks_part
+    from suite import deployed_part, page, queues_part, report, servers, shapes_part, tasks_part
     from suite.figures import Figure
     from suite.part import Plan, in_turn
     from suite.phases import Outcome
@@ -119,6 +119,15 @@ def test_each_figure_of_a_task_is_held_against_its_own_peer():
     assert list(tasks_part.missed(results)) == [
         "until its result, ms: as good as Celery on Redis, not 1.50 ×",
         "drain a backlog, tasks/s: as good as PgQueuer, not 0.800 ×",
+    ]
+
+
+def test_a_target_of_a_deployment_is_for_the_ratio_if_there_is_a_baseline():
+    rates = {"plain": {"rate": 1_000}, "on-failed": {"rate": 700}, "large-result": {"rate": 700}}
+    results = results_of(rates | {"readers": {"delay": 0.6, "lost": 0}, "file-osp": {"result": 5}})
+    assert list(deployed_part.missed(results)) == [
+        "2 ms away: `on_failed` vs. plain tasks, tasks/s: at least 0.8 ×, not 0.700 ×",
+        "20 ms away: token delay for 200 readers, s: at most 0.5, not 0.600",
     ]
 
 

@@ -1,4 +1,4 @@
-"""osprotocol on PostgreSQL: the blocking client, and `osp worker`."""
+"""osprotocol: the blocking client, and `osp worker`."""
 
 import sys
 from pathlib import Path
