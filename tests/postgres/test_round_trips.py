@@ -33,7 +33,7 @@ def trips(monkeypatch):
     def counting(self, statements):
         sent = [names.get(sql, sql[:20]) for (sql, _), _, _ in statements]
         if {*sent} - {*_OF_THE_CLOCK, "replan_if_grown"}:
-            counted["COMMIT" if "COMMIT" in sent else sent[-1] + __import__("short").where()] += 1
+            counted["COMMIT" if "COMMIT" in sent else sent[-1]] += 1
         return exchange(self, statements)
 
     monkeypatch.setattr(Queries, "__getitem__", named)
@@ -78,7 +78,6 @@ def test_every_feature_of_the_simulation_is_counted():
 @pytest.mark.parametrize("name", SCENARIOS)
 async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
     few, many = [await trips_of(SCENARIOS[name], size) for size in (10, 100)]
-    print("TRIPS", name, few.total(), many.total(), (many - few).most_common(3))
     assert many.total() - few.total() < 45, str((many - few).most_common(6))
 
 
@@ -95,5 +94,4 @@ async def test_one_call_takes_both_processes_at_most_eight_trips(database, trips
                 trips.clear()
                 await run.call("add")
                 counts.append(trips.copy())
-    print("TRIPS", *counts[-4:], sep="\nTRIPS")
     assert sorted(one.total() for one in counts)[len(counts) // 2] <= 8, counts[-1]
