@@ -34,7 +34,7 @@ def with_dry_runs(patch):
         states = SimpleNamespace(get=lambda key: real._runs[key].state if key in real._runs else real._cache.get(key))
         dry = DryRun(states, cached, real.now)
         for work in works:
-            dry.lacks_answers(work)
+            dry.outcome_of(work)
 
     def noting(store, operations):
         batch[:] = operations

@@ -256,6 +256,21 @@ async def rejection(burst, make):
     assert await burst.client.prune(older_than=timedelta(seconds=1)) >= burst.size
 
 
+@scenario()
+async def race_of_messages(burst):
+    async def listen(ctx: Context, number: int) -> str:
+        await ctx.sleep(1)
+        return "".join([(await ctx.first(*(ctx.wait_for_message(name, str) for name in "abc")))[1] for _ in range(3)])
+
+    flow = define(listen)
+    await burst.open()
+    runs = await burst.start(flow)
+    for name in "aba":
+        await burst.each(lambda run, name=name: run.send(name, name), runs)
+    await burst.finish(runs, "completed")
+    assert set(await burst.each(lambda run: run.result, runs)) == {"aba"}
+
+
 @scenario("run.pause", "run.resume", "run.cancel", "run.cancel.graceful", "client.delete", **_FLOWS)
 async def steering(burst, make):
     flow = make()

@@ -3,6 +3,7 @@
 import asyncio
 import random
 import re
+from collections import Counter
 
 import psycopg
 import pytest
@@ -62,12 +63,13 @@ async def test_starts_at_once_make_one_run_for_each_key(url):
     assert [run.id for run in runs] == [*dict.fromkeys(run.id for run in runs)] * 5
 
 
-async def test_a_run_that_is_deleted_twice_at_once_is_found_once(url):
-    async with connect(url) as client:
+async def test_a_run_that_is_deleted_several_times_at_once_is_found_once(url):
+    async with connect(url) as client, connect(url, worker=False) as other:
         runs = [await client.start(nothing) for _ in range(3)]
         await asyncio.gather(*(run.result for run in runs))
-        outcomes = await asyncio.gather(*(client.delete(run.id) for run in runs * 2), return_exceptions=True)
-    assert [type(one) for one in outcomes] == [type(None)] * 3 + [RunNotFoundError] * 3
+        deletions = (one.delete(run.id) for one in (client, other) for run in runs * 2)
+        outcomes = await asyncio.gather(*deletions, return_exceptions=True)
+    assert Counter(map(type, outcomes)) == {type(None): 3, RunNotFoundError: 9}
 
 
 def test_what_was_read_ahead_about_a_run_is_never_older_than_its_state(url):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, Literal, NoReturn, TypeVar
 
 from osprotocol._lifecycle.state import Event
 from osprotocol._postgres.read_cache import WriteLog, only_reads
@@ -17,6 +17,8 @@ from osprotocol._store.transaction import Cache, Transaction
 
 T = TypeVar("T")
 R = TypeVar("R")
+Outcome = Literal["ended", "unfetched", "blocked"]
+"""Unfetched work gets further once the `needs` are fetched. Blocked work needs a real write."""
 _UNUSED_KEYS: Final = 2**63 - 2**32
 _LONGEST_JOURNAL: Final = 1_000
 """Longer journals are read one at a time, which bounds the memory."""
@@ -40,15 +42,17 @@ class DryRun(Transaction):
         self.needs: list[Need] = []
         self.locks: set[str] = set()
 
-    def lacks_answers(self, work: Callable[[Transaction], object]) -> bool:
-        """Do some work, and return whether it would get further once the `needs` are fetched."""
+    def outcome_of(self, work: Callable[[Transaction], object]) -> Outcome:
+        """Do some work as far as that is possible."""
         try:
             work(self)
-        except (Exception, Unfetched) as error:  # noqa: BLE001 - the real run meets the same error, and reports it
+        except Unfetched as unfetched:
             self.drop()
-            return isinstance(error, Unfetched) and bool(error.args)
+            return "unfetched" if unfetched.args else "blocked"
+        except Exception:  # noqa: BLE001 - the real run meets the same error, and reports it
+            self.drop()
         self.keep()
-        return False
+        return "ended"
 
     def for_each(self, function: Callable[[Transaction, T], R], items: Sequence[T]) -> list[R]:
         results, unfetched = list[R](), list[Need]()

@@ -16,13 +16,14 @@ LOAD: Final = "load_run"
 """Event numbers reveal a conflict only if all that was read about a run is as new as its state. So a load makes the
 earlier answers about its run stale, as a write does."""
 _ALL, _NONE = -1, -2
-_OF_A_TOPIC = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key")
+_OF_A_TOPIC = ("sent_message", "next_message", "count_unread", "oldest_message", "runs_of_key", "taken_at")
 _NARROWED: Final[dict[str, dict[str, int]]] = {
     # The last two are hints, for which the answer from before this transaction's messages is as good.
     "add_message": {
         "sent_message": 2,
         "sent_call": 2,
         "next_message": 3,
+        "taken_at": _NONE,
         "oldest_message": _NONE,
         "runs_of_key": _NONE,
     },

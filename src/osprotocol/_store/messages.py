@@ -185,26 +185,26 @@ def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: 
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
     # A retry waits again for the message that it consumed at this position.
-    has_returned = not is_first and _put_back(transaction, key, request.position)
+    has_returned = not is_first and bool(_put_back(transaction, key, request.position))
     _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)
     return has_returned
 
 
-def _put_back(transaction: Transaction, key: int, position: str | None) -> bool:
-    """Make the message that a run consumed at a position unread again. Returns whether there was one."""
-    if has_taken := bool(transaction.rows("taken_at", key, position)):
+def _put_back(transaction: Transaction, key: int, position: str | None) -> list[str | None]:
+    """Make the message that a run consumed at a position unread again. Returns its name, if there was one."""
+    if taken := transaction.rows("taken_at", key, position):
         transaction.execute("return_messages", key, position)
-    return has_taken
+    return [topic and decode(topic)[0] for _, topic in taken]
 
 
 def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
     """Withdraw a wait, and put back a message that it got but the code has not seen. Returns whether it had one."""
     transaction.apply(key, command)
     transaction.keep()
-    if not _put_back(transaction, key, command.position):
+    if not (names := _put_back(transaction, key, command.position)):
         return False
     for other in transaction.state(key).requests:  # another open wait may want it
-        if other.is_open and other.topic is not None:
+        if other.is_open and other.topic is not None and decode(other.topic)[0] in names:
             transaction.lock(other.topic)
             _deliver_next(transaction, transaction.state(key), other)
     return True

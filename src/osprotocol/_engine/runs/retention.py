@@ -31,6 +31,8 @@ from osprotocol.errors import (
 from osprotocol.protocol._pruning import KeptReason
 from osprotocol.protocol.run import RunStatus
 
+_DELETING = "outlived runs"
+"""The lock of all deletions: they write no event that would conflict."""
 _TOUCHED_CHARACTERS = 32_768
 _DELETE_QUERIES = (
     "delete_run",
@@ -62,6 +64,7 @@ def delete(transaction: Transaction, asked: list[tuple[RunState, Acting | None]]
                 raise
             return error
 
+    transaction.lock(_DELETING)
     removed, answered, outcomes = set[int](), set[object](), list[Exception | None]()
     for (run, who), family in zip(asked, transaction.for_each(check, asked), strict=True):
         if who is not None and who.reply_key is not None and who.reply_key in answered:
@@ -110,6 +113,7 @@ def prune(
 
     Runs stay if another run needs them, or a webhook has yet to read their events.
     """
+    transaction.lock(_DELETING)
     removed, unread = _remove_unneeded(transaction, keys, before, who)
     if removed:
         transaction.audit("runs.prune", who, None, {"runs": len(removed)}, by=operating_system_user())
@@ -118,7 +122,7 @@ def prune(
 
 def prune_outlived(transaction: Transaction, most: int) -> None:
     """Remove the first runs whose ``keep`` has passed. Those that `prune` would leave are tried again later."""
-    transaction.lock("outlived runs")
+    transaction.lock(_DELETING)
     keys, removed = transaction.keys("outlived_runs", transaction.now, most), set[int]()
     with transaction.isolated("cannot delete the runs whose keep= has passed"), transaction.savepoint():
         removed, _ = _remove_unneeded(transaction, keys, 0, None)

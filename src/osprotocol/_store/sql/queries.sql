@@ -473,7 +473,7 @@ INSERT INTO taken (run, message, position) VALUES (?, ?, ?) ON CONFLICT (run, me
 SELECT message, position FROM taken WHERE run = ?;
 
 -- name: taken_at
-SELECT message FROM taken WHERE run = ? AND position = ?;
+SELECT message, (SELECT topic FROM messages WHERE key = message) FROM taken WHERE run = ? AND position = ?;
 
 -- name: return_messages
 DELETE FROM taken WHERE run = ? AND position = ?;
