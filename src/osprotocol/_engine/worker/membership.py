@@ -27,7 +27,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.versions import Definition, Peer, known_in
 from osprotocol._store import restore
 from osprotocol._store.interface import Store
-from osprotocol._store.queries import scalar
+from osprotocol._store.queries import ALL_ROWS, scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
@@ -39,6 +39,7 @@ from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 _log = logging.getLogger("osprotocol")
 _TAKEOVER_S = 0.5
 _ALONE_S = 1.0
+_RECENT_US = 5_000_000
 _HEARTBEAT_US = 2 * US_PER_S
 
 
@@ -325,7 +326,9 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
     if transaction.rows("worker_status", key) == [("alive",)]:
         transaction.execute("end_worker", key, "stopped" if was_stopping and status == "dead" else status)
     claimed = [state.key for state in transaction.states() if state.owner == key]
-    transaction.execute("forget_parts", key)
+    # A worker that stops has deleted its own. Readers may still need those of runs that others have just ended.
+    has_peers = status == "stopped" and transaction.rows("living_workers")
+    transaction.execute("forget_parts", key, transaction.now - _RECENT_US if has_peers else ALL_ROWS)
     held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
 
     def release(transaction: Transaction, run: int) -> None:

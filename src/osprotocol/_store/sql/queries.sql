@@ -636,9 +636,9 @@ SELECT position, max(number) FROM parts WHERE run = ? AND data IS NULL GROUP BY 
 -- name: delete_parts
 DELETE FROM parts WHERE run = ?;
 
--- Of all runs that no worker holds but the one that is gone.
+-- Of all runs that no worker holds but the one that is gone, unless they have changed after an instant.
 -- name: forget_parts
-DELETE FROM parts WHERE NOT EXISTS (SELECT 1 FROM runs WHERE key = parts.run AND owner <> ?);
+DELETE FROM parts WHERE NOT EXISTS (SELECT 1 FROM runs WHERE key = parts.run AND coalesce(owner <> ?, updated_at > ?));
 
 -- name: find_value
 SELECT digest FROM large_values WHERE digest = ? AND part = 0;

@@ -367,6 +367,14 @@ class LiveParts:
         self._older, self._old = self._old, []
         self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old) if self._older else None
 
+    async def close(self, wait_s: float) -> None:
+        """Delete the parts of ended tries, after readers in other processes have had so much time for the last ones."""
+        if wait_s and self._old + self._older:
+            await asyncio.sleep(wait_s)
+        if self._old or self._older:
+            self._next_batch().deletions += self._older + self._old
+            self._older, self._old = [], []
+
     def _next_batch(self) -> _Batch:
         """Return the batch of the next commit, which can still be extended."""
         if self._batch is None or self._round != self._writer.round:
