@@ -70,6 +70,7 @@ class WriteBuffer:
 
     retrying: tuple[c.FailedTry, ...] = ()
     _failure_by_position: dict[str | None, c.FailedTry] | None = None
+    _large: Large | None = None
     deferred: dict[object, Callable[[], None]] | None = None
 
     def __init__(self, scheduler: Scheduler, replay: Replay) -> None:
@@ -100,7 +101,11 @@ class WriteBuffer:
         if len(data) <= LARGE_BYTES:
             return data.decode()
         self._writer.expect_large()
-        return placeholder_for(data)
+        if not self.claim.workflow._is_task:
+            return placeholder_for(data)
+        if self._large is None or self._large.data is not data:  # its step and its run have the same result
+            self._large = placeholder_for(data)
+        return self._large
 
     def require_format(self, format: int) -> None:
         """Keep workers that do not know a format from the run. Call it before writing what they would misread.

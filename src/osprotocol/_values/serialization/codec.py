@@ -249,7 +249,8 @@ class Codec(Generic[T]):
         """
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
             back = value if self.annotation is Any else self.validate(value)
-            return self.write(back), back
+            data = self.write(back)
+            return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
 
         # Validate, unless `drain` has.
         given = value
