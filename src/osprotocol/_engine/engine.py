@@ -36,6 +36,7 @@ from osprotocol._engine.views.stream import StreamReader, as_items, item_of
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._engine.worker.alerts import AlertReporter
 from osprotocol._engine.worker.callbacks import reject_functions
+from osprotocol._engine.worker.garbage import GarbageCollections
 from osprotocol._engine.worker.lifespans import Lifespans
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership, evict, reap_dead
@@ -160,6 +161,7 @@ class EmbeddedEngine:
         self.callbacks = self.worker.callbacks
         self.timers = DueTimers(self.worker, lambda: self.router.notify_deleted())
         self.notices = Alerts()
+        self._collections = GarbageCollections()
         self.reporter = AlertReporter(self.worker, self.notices)
         self._spans = RunSpans(self.clock, self.writer.errors)
         self._membership: Membership | None = None
@@ -220,6 +222,8 @@ class EmbeddedEngine:
         self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
         self.reporter.on_changes(group.changes, self.worker.errors_by_run)
+        if process_exit.is_ours:
+            self._collections.on_commit(len(group.claimed))
         if group.claimed:
             self.worker.begin(group.claimed)
 
