@@ -101,3 +101,12 @@ async def test_they_are_moved_and_backed_up(server: Server, tmp_path: Path) -> N
             same = await client.get(run.id, moved)
             await same.approve(by="ann")
             assert await same.result == 2 * len(PAGE)
+
+
+@pytest.mark.parametrize("chosen", [None, "pglz"])
+def test_values_are_compressed_with_lz4_unless_the_operator_has_chosen(server: Server, chosen) -> None:
+    options = f"&options=-cdefault_toast_compression%3D{chosen}" if chosen else ""
+    with stores(f"{server.url}?schema={new_schema()}{options}", 1) as [store]:
+        start(store, "run", placeholder_for(b'"%b"' % (b"x" * 70_000)))
+        [(known,)] = store.here.rows("SELECT enumvals FROM pg_settings WHERE name = 'default_toast_compression'")
+        assert store.here.rows("SELECT pg_column_compression(data) FROM large_values") == [(chosen or known[-1],)]
