@@ -17,8 +17,8 @@ from tests.postgres.bursts import COVERED, SCENARIOS, Burst
 from tests.postgres.harness import empty_databases
 
 pytestmark = pytest.mark.postgres
-_OF_THE_CLOCK = ("ring", "horizon")
-"""The test's clock rings until all is calm, and the watermark follows in real time."""
+_OF_THE_CLOCK = ("ring", "horizon", "wait_for_standby")
+"""The test's clock rings until all is calm. The watermark and the look for a standby follow real time."""
 
 
 @pytest.fixture

@@ -306,6 +306,11 @@ def test_a_rejected_argument_leaves_the_transaction_as_it_was(connection):
     assert connection.execute("SELECT note FROM notes").rows == [("kept",)]
 
 
+def test_deferred_statements_are_sent_before_they_fill_the_memory(connection, trips):
+    connection.defer(*[Call("SELECT length($1)", ("x" * 1_000_000,))] * 20)
+    assert len(trips["osprotocol"]) == 2
+
+
 def test_more_than_the_sockets_hold_goes_both_ways_in_one_round_trip(connection):
     text = "é" * 2_000_000
     assert [one.rows for one in connection.execute_all(*[Call("SELECT $1", (text,))] * 4)] == [[(text,)]] * 4

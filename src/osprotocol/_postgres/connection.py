@@ -46,6 +46,8 @@ _SETTINGS: dict[str, Any] = {
 """Unless the URL says something else."""
 _GROWTH_CHECK_S = 0.02
 """How long a connection waits for answers, in all, between two checks of whether the tables have outgrown its plans."""
+_MOST_UNSENT_BYTES = 8 << 20
+"""libpq copies what one round trip sends, and never shrinks that buffer."""
 _COMMIT = Call("COMMIT")
 _SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
 _OTHER_SERVER = "osprotocol.the_server_has_changed"
@@ -107,6 +109,7 @@ class Connection:
         self._queries = queries
         self._mode = "READ COMMITTED"
         self._unsent: list[Dumped] = []
+        self._unsent_bytes = 0
         self._keeps_plans = self._waits_for_standby = False
         self.replans, self._waited_s, self._table_sizes = False, 0.0, ""
         self.session = _connect(address, url or address.url)
@@ -177,12 +180,16 @@ class Connection:
     def defer(self, *calls: Call) -> None:
         """Add statements whose answers nobody needs to a transaction. They go with its next one, and may fail that."""
         self.begin()
-        self._unsent += [self._pipeline.dump(call) for call in calls]
+        for dumped in [*map(self._pipeline.dump, calls)]:  # all or none, if an argument is rejected
+            self._unsent.append(dumped)
+            self._unsent_bytes += sum(map(len, filter(None, dumped[1])))
+            if self._unsent_bytes > _MOST_UNSENT_BYTES:
+                self._send_deferred()
 
     def _exchange(self, calls: Sequence[Call], optional: int = 0) -> list[Result]:
         """Send statements after those that were deferred. The last few may be `optional`, and fail."""
         dumped = [self._pipeline.dump(call) for call in calls]
-        deferred, self._unsent = self._unsent, []
+        deferred, self._unsent, self._unsent_bytes = self._unsent, [], 0
         is_due = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
         if is_due:
             deferred.append(self._pipeline.dump(self.call("replan_if_grown", self._table_sizes)))
