@@ -89,7 +89,7 @@ ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
 # Tables of a small size in a plan: constants, arguments and the recursive family or ancestors themselves.
 SMALL = {"CONSTANT", "a", "above", "f", "family", "held", "json_each", "newest", "quoted"}
 SMALL |= {"heads", "queues", "oldest", "chosen"}  # what a claim has found so far
-SMALL |= {"awaited", "names", "sent"}  # the keys of one run; at most 100 names; one message
+SMALL |= {"awaited", "names"}  # the keys of one run; at most 100 names
 
 
 def schema_of(connection: apsw.Connection) -> list[Any]:

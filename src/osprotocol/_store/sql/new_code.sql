@@ -11,7 +11,7 @@ SELECT value FROM journal WHERE run = ? AND number = ? AND type = 'run.woken';
 -- It is asked before that message is stored. The first head is empty, with the collation of topics.
 -- name: runs_of_key
 WITH RECURSIVE names (head, number) AS (
-  SELECT coalesce((SELECT substr(topic, 1, 0) FROM requests LIMIT 0), ''), 0
+  SELECT coalesce((SELECT substr(topic, 1, 0) FROM requests WHERE key = 0), ''), 0
   WHERE coalesce((SELECT at FROM messages WHERE topic = ?2 || '' ORDER BY key DESC LIMIT 1), 0)
     <= (SELECT started_at FROM workers WHERE key = (SELECT max(key) FROM workers))
   UNION ALL SELECT (
