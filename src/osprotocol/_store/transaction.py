@@ -60,8 +60,8 @@ _PART_BYTES = 262_144
 """The size of one row of a large value. Code that streams the value holds one part at a time."""
 SHORT_JOURNAL_EVENTS = 100
 """A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
-RUN_KEY, RUN_OPEN_REQUESTS = RUN_COLUMNS.index("key"), RUN_COLUMNS.index("open_requests")
-"""Column numbers in a row of ``runs``, for code that must not pay for building a `RunState`."""
+RUN_KEY = RUN_COLUMNS.index("key")
+"""The key's position in a row of ``runs``, for code that must not pay for building a `RunState`."""
 _FIRST_COLUMN = 0
 STATUSES = {status.value: status for status in RunStatus}
 changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
