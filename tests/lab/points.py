@@ -16,7 +16,7 @@ from unittest import mock
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import retention, retry_fork
-from osprotocol._engine.worker import membership
+from osprotocol._engine.worker import callbacks, membership
 from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
@@ -89,7 +89,7 @@ CALLS = (
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),
     Call("a command is acknowledged", EmbeddedEngine, "execute"),
-    Call("a callback's turn is taken", Callbacks, "_claim"),
+    Call("a callback's turn is taken", callbacks, "_claim"),
     Call("a callback is called", Callbacks, "call_back"),
     # Upkeep
     Call("a journal is taken over", retry_fork, "retry_or_fork"),
