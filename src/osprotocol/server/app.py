@@ -22,6 +22,7 @@ from osprotocol.server.console.timelines.cache import TimelineCache
 from osprotocol.server.http import middleware
 from osprotocol.server.http.old_clients import OldClients
 from osprotocol.server.http.openapi import describe
+from osprotocol.server.http.prefix import UnderPrefix
 from osprotocol.server.metrics import Measured, Metrics
 from osprotocol.server.outage import DatabaseWatch, unfinished_page
 from osprotocol.server.routes import (
@@ -46,6 +47,8 @@ from osprotocol.server.state import AppState
 from osprotocol.server.streaming.hub import Hub
 
 if TYPE_CHECKING:
+    from starlette.routing import Route
+
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._services.services import Services
 
@@ -57,6 +60,10 @@ _MODULES = (
     health,
 )  # fmt: skip
 API_ROUTERS = tuple(module.router for module in _MODULES)
+_API_ROUTES = tuple(route for router in API_ROUTERS for route in router.routes)
+_OTHER_ROUTES = (*console.routes(), *mcp_mount.router.routes, *a2a.router.routes)
+FIRST_SEGMENTS = frozenset(cast("Route", route).path.split("/")[1] for route in (*_API_ROUTES, *_OTHER_ROUTES))
+"""What the paths of the routes begin with, such as ``api`` and ``runs``."""
 
 
 def create_app(client: Client, books: Services, settings: ServerSettings) -> FastAPI:
@@ -78,13 +85,14 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app.state.readiness = Readiness(logging.getLogger("osprotocol.server"))
     app.state.timelines = TimelineCache()
     error_handlers.install(app)
-    app.router.routes.extend(console.routes())
     app.state.mcp = mcp_mount.McpMount(app.state.authenticator.server_key)
-    app.router.routes.extend([*mcp_mount.router.routes, *a2a.router.routes])
+    app.router.routes.extend(_OTHER_ROUTES)
     app.add_middleware(OldClients)
     app.add_middleware(DatabaseWatch, engine)
     middleware.install(app, settings, unfinished_page)
     app.middleware_stack = Measured(app.middleware_stack, metrics)  # type: ignore[arg-type]
+    if settings.prefix:
+        app.middleware_stack = UnderPrefix(app.middleware_stack, settings.prefix)
     return app
 
 
@@ -102,7 +110,7 @@ def api() -> FastAPI:
         telemetry={"tracing": False, "logs": False},
     )
     # As they are: `include_router` would analyse every one of them again, for every application.
-    app.router.routes.extend(route for router in API_ROUTERS for route in router.routes)
+    app.router.routes.extend(_API_ROUTES)
     app.state.description = cache(lambda: describe(app, API_ROUTERS))
     return app
 

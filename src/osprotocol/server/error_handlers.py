@@ -11,7 +11,7 @@ from urllib.parse import quote
 from fastapi import FastAPI, Request
 from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import Response
 
 from osprotocol._tracing.error_log import is_outage
 from osprotocol._values.problems import path_of
@@ -19,6 +19,7 @@ from osprotocol.errors import EngineError, InvalidValueError, NotSignedInError, 
 from osprotocol.protocol.http import Problem
 from osprotocol.server.console import error_page
 from osprotocol.server.console.rendering import plain_error_page
+from osprotocol.server.console.routing import see
 from osprotocol.server.http.problems import error_response, http_problem, problem_response
 from osprotocol.server.outage import is_page, outage_response
 
@@ -34,7 +35,7 @@ async def _on_error(request: Request, error: Exception) -> Response:
         query = request.url.remove_query_params("code").query  # the code of an invalid link
         path = request.url.path + (f"?{query}" if query else "")
         location = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
-        return RedirectResponse(location, HTTPStatus.SEE_OTHER)
+        return see(location)
     if is_page(request):
         try:
             return await error_page(request, error)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
+from urllib.parse import urlsplit
 
 if TYPE_CHECKING:
     from osprotocol._services.notifications.recipients import Kind
@@ -114,3 +116,13 @@ class ServerSettings:
     group_roles: tuple[tuple[str, str | None], ...] = ()
     outgoing_proxy: OutgoingProxy | None = None
     proxy_from: tuple[str, ...] = ()
+
+    @property
+    def prefix(self) -> str:
+        """The path of the public URL without a trailing slash, such as ``/ops``; empty if it has none."""
+        return urlsplit(self.public_url or "").path.removesuffix("/")
+
+    @property
+    def cookie_suffix(self) -> str:
+        """Keeps the cookies of servers on one host apart. Their paths cannot: ``__Host-`` requires ``Path=/``."""
+        return self.prefix and f"_{hashlib.sha256(self.prefix.encode()).hexdigest()[:8]}"

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._http.address import is_loopback
 from osprotocol.errors import InvalidOptionError
+from osprotocol.server.app import FIRST_SEGMENTS
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.sso.company import check_company
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
 STARLETTE_MIN = (1, 0, 1)
+_PREFIX = re.compile(r"(/(?!\.\.?(/|\Z))[A-Za-z0-9_.~-]+)*")
 _HOST_ENTRY = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(:[0-9]{1,5})?\Z")
 
 
@@ -129,13 +131,23 @@ def _check_names(settings: ServerSettings) -> list[str]:
         raise InvalidOptionError("--public-url", advice) from None
     if not is_good:
         raise InvalidOptionError("--public-url", advice)
-    if public.path not in ("", "/") or public.query or public.fragment:
-        raise InvalidOptionError("--public-url", "has a path; the server needs its own host name")
+    if "?" in settings.public_url or "#" in settings.public_url:
+        raise InvalidOptionError("--public-url", "has a query or fragment; remove it")
+    _check_prefix(settings.prefix)
     if public.scheme == "http" and not is_loopback(public.hostname or ""):
         return [
             f"--public-url {settings.public_url} uses http, so passwords and tokens are sent unencrypted; use https"
         ]
     return []
+
+
+def _check_prefix(prefix: str) -> None:
+    if not _PREFIX.fullmatch(prefix):
+        problem = "is not valid; use names of letters, digits and - _ . ~ between single slashes, such as /tools/ops"
+        raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
+    if prefix and (first := prefix.split("/")[1]) in FIRST_SEGMENTS:
+        problem = f"collides with the server's own /{first}; begin it with another name, such as /ops"
+        raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
 
 
 def _check_file(path: Path) -> list[str]:

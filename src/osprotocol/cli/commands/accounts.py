@@ -131,7 +131,7 @@ async def user_link(
 
     It works once, within a day. Send it where only that user can read it.
     """
-    if address is not None and not re.fullmatch(r"https?://[^\s/?#]+/?", address):
+    if address is not None and not re.fullmatch(r"https?://[^\s/?#]+(/[^\s/?#]+)*/?", address):
         raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
     from osprotocol._store.callback_urls import ADDRESS
 

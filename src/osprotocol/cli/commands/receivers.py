@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from typing import TYPE_CHECKING, Annotated
+from urllib.parse import urlsplit
 
 import typer
 
@@ -16,6 +17,7 @@ from osprotocol.cli.target import load_workflow
 from osprotocol.engine import operating_system_user
 
 if TYPE_CHECKING:
+    from osprotocol._services.services import Services
     from osprotocol._services.webhooks.receivers import Receiver
 
 receivers = group("receiver", "Manage receivers, which accept webhooks from other services.")
@@ -70,7 +72,15 @@ async def receiver_add(
     added = Receiver(name, scheme, secret, key, workflow)
     async with session.services(create=True, alternative=None) as services:
         await services.receivers.set(added, by=operating_system_user())
-    session.write(_public_fields(added), f"/webhooks/{name} {_action_text(added)}")
+        path = await _webhooks_path(services)
+    session.write(_public_fields(added), f"{path}/{name} {_action_text(added)}")
+
+
+async def _webhooks_path(services: Services) -> str:
+    """Return the path of all receivers, under the public URL of the server that started last."""
+    from osprotocol._store.callback_urls import ADDRESS
+
+    return f"{urlsplit(await services.settings.get(ADDRESS) or '').path}/webhooks"
 
 
 def _public_fields(receiver: Receiver) -> dict[str, str | None]:
@@ -89,14 +99,14 @@ def _action_text(receiver: Receiver) -> str:
 async def receiver_list(session: Session) -> None:
     """List receivers, without their secrets."""
     async with session.services(alternative=None) as services:
-        found = await services.receivers.all()
+        found, path = await services.receivers.all(), await _webhooks_path(services)
     if session.json:
         session.write_list([_public_fields(one) for one in found], (), lambda one: (), "")
         return
     session.write_list(
         found,
         ("RECEIVER", "ADDRESS", "SCHEME", "ACTION"),
-        lambda one: (one.name, f"/webhooks/{one.name}", one.scheme, _action_text(one)),
+        lambda one: (one.name, f"{path}/{one.name}", one.scheme, _action_text(one)),
         "no receivers; 'osp receiver add' adds one",
     )
 

@@ -36,6 +36,7 @@ from osprotocol.server.console.static_files import static_url
 from osprotocol.server.console.summaries.audit import sentence_of
 from osprotocol.server.console.summaries.rows import row_detail_of
 from osprotocol.server.console.visible import SCRIPT_PATTERN, folded, visible
+from osprotocol.server.http.prefix import url
 from osprotocol.server.state import ScopedState
 
 NAVIGATION = (
@@ -125,6 +126,7 @@ environment.filters.update(
 )
 environment.globals.update(
     invisible_pattern=SCRIPT_PATTERN,
+    url=url,
     static_url=static_url,
     csrf_token=csrf_token,
     count=format.count,

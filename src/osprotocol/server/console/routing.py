@@ -10,6 +10,7 @@ from fastapi.responses import HTMLResponse, RedirectResponse
 
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.console.language import note_language
+from osprotocol.server.http.prefix import url
 
 _OURS = ("fragment", "done", "sheet")
 """What every page's address may have."""
@@ -56,4 +57,4 @@ def linker(request: Request) -> Callable[..., str]:
 
 def see(path: str) -> RedirectResponse:
     """Answer a form: the browser gets the page there, and loading it again sends nothing again."""
-    return RedirectResponse(path, 303)
+    return RedirectResponse(url(path), 303)

@@ -12,6 +12,7 @@ from fastapi import APIRouter, Request, Response
 from fastapi.responses import JSONResponse
 
 from osprotocol.server.auth.permissions import Permission, allow
+from osprotocol.server.http.prefix import url
 
 _TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml", ".png": "image/png"}
 _FILES = {
@@ -41,7 +42,7 @@ def static_url(name: str) -> str:
     """
     if name not in _FILES:
         raise KeyError(name)
-    return f"/static/{_MARK}/{name}"
+    return url(f"/static/{_MARK}/{name}")
 
 
 @router.get("/static/{mark}/{name}", dependencies=[allow(Permission.PUBLIC)])
@@ -63,11 +64,11 @@ async def manifest() -> Response:
         for purpose in ("any", "maskable")
     ]
     told = {
-        "id": "/",
+        "id": url("/"),
         "name": "osprotocol",
         "short_name": "osprotocol",
-        "start_url": "/inbox",
-        "scope": "/",
+        "start_url": url("/inbox"),
+        "scope": url("/"),
         "display": "standalone",
         "background_color": _CANVAS,
         "theme_color": _CANVAS,

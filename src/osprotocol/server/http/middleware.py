@@ -1,4 +1,4 @@
-"""The outermost ASGI middleware, which every request and every response passes.
+"""The ASGI middleware that every request and every response passes.
 
 It rejects what the server's own pages and clients never send: foreign Host and Origin headers, malformed paths, and
 bodies that are too large, compressed or of the wrong type. It adds the security headers and writes the access log,

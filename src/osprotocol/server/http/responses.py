@@ -35,6 +35,7 @@ from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.large import preview
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.http.middleware import LARGE_BODY_BYTES
+from osprotocol.server.http.prefix import url
 from osprotocol.server.state import ScopedState
 
 B = TypeVar("B", bound=BaseModel)
@@ -60,7 +61,7 @@ _log = logging.getLogger("osprotocol.server")
 def reply(content: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
     """Return a model or raw JSON as a response. `location` is the path of the created resource."""
     body = content if isinstance(content, bytes) else json_of(content)
-    return Response(body, status, None if location is None else {"Location": API + location}, JSON)
+    return Response(body, status, None if location is None else {"Location": url(API + location)}, JSON)
 
 
 def reply_items(items: Iterable[BaseModel], next_cursor: str | None = None) -> Response:

@@ -65,6 +65,7 @@ async def get_metrics(request: Request, here: Here, who: Annotated[Principal, al
 
 
 @router.get(f"{API}/openapi.json", responses=responses_of(dict[str, Any], *READ_ERRORS))
-async def get_openapi(request: Request, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
+async def get_openapi(request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Get the OpenAPI 3.1 description of this API."""
-    return Response(to_json(request.app.state.description()), media_type=JSON)
+    servers = [{"url": here.settings.prefix or "/"}]
+    return Response(to_json(request.app.state.description() | {"servers": servers}), media_type=JSON)

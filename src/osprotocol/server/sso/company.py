@@ -46,7 +46,9 @@ class Company:
             self.provider = Provider(
                 settings.provider, self._public + BACK, clock, self._rules, settings.outgoing_proxy
             )
-        self.visits = Visits(secure=self._public.lower().startswith("https:"), port=settings.port)
+        self.visits = Visits(
+            secure=self._public.lower().startswith("https:"), port=settings.port, suffix=settings.cookie_suffix
+        )
 
     @property
     def way_in(self) -> str | None:

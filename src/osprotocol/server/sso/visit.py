@@ -59,10 +59,11 @@ class Visits:
     Args:
         secure: whether browsers reach the server by https.
         port: of the server; cookies are shared by all ports of a host.
+        suffix: of the cookie's name, for a server under a path.
     """
 
-    def __init__(self, *, secure: bool, port: int) -> None:
-        self._name = "__Host-osp_visit" if secure else f"osp_visit_{port}"
+    def __init__(self, *, secure: bool, port: int, suffix: str) -> None:
+        self._name = f"__Host-osp_visit{suffix}" if secure else f"osp_visit_{port}{suffix}"
         self._cookie: dict[str, Any] = {"path": "/", "secure": secure, "httponly": True, "samesite": "lax"}
 
     def begin(self, there: str, dropped: int = 0) -> Visit:

@@ -15,6 +15,7 @@ from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.http.prefix import url
 from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
@@ -99,7 +100,7 @@ async def _try(request: Request, here: ScopedState) -> list[tuple[str, str]]:
         answer = await push(
             device,
             "This is a test. Your requests arrive here.",
-            "/inbox",
+            url("/inbox"),
             secret=secret,
             address=here.address,
             now=now,

@@ -13,6 +13,7 @@ from osprotocol.server.auth.answer_links import FIELD
 from osprotocol.server.auth.permissions import Principal
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.requests.answering import Question, payload_of
+from osprotocol.server.http.prefix import url
 
 _AGAIN = "again"
 
@@ -36,7 +37,7 @@ async def show(http: Request, who: Principal, question: Question, code: str, **v
     if http.headers.get("sec-fetch-site") == "cross-site" and _AGAIN not in http.query_params:
         # A cross-site navigation omits the session cookie. A reload from our own page sends it, so that a person who
         # is signed in answers as themselves.
-        headers["Refresh"] = f"0; url={address_of(question.request.id, code)}&{_AGAIN}=1"
+        headers["Refresh"] = f"0; url={url(address_of(question.request.id, code))}&{_AGAIN}=1"
     request_path = f"/requests/{quote(question.request.id, safe='')}"
     page = {"trouble": "", "field": "", **values}
     return await render(

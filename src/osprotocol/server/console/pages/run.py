@@ -26,6 +26,7 @@ from osprotocol.server.console.summaries.headline import headline
 from osprotocol.server.console.timelines.recent import recent_timeline
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
 from osprotocol.server.eligibility import answerable
+from osprotocol.server.http.prefix import url
 from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
@@ -63,7 +64,7 @@ async def _page(
         tabs=TABS,
         history=history,
         # Also where a form comes back, which has another address.
-        link=lambda **changes: f"/runs/{quote(run.id, safe='')}{link(**{'was': None} | changes)}",
+        link=lambda **changes: url(f"/runs/{quote(run.id, safe='')}{link(**{'was': None} | changes)}"),
         headline=headline(run, open_requests, timeline, moment),
         failure=await _failure(here, run, timeline),
         alike=await _alike(here, run),

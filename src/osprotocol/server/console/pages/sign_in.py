@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from typing import Annotated
-from urllib.parse import urlencode
+from urllib.parse import unquote, urlencode, urlsplit
 
 from fastapi import Request
 from fastapi.responses import RedirectResponse, Response
@@ -16,6 +16,7 @@ from osprotocol.server.auth.authenticator import Authenticator, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.http.prefix import url
 from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
@@ -30,9 +31,9 @@ _USED = "This link was already used or has expired. Ask for a new link, or use y
 
 
 def local_path(text: object) -> str:
-    """Where to go after signing in: a path of ours, never another site."""
+    """Where to go after signing in: a path of ours, never another site or, through ``..``, another application."""
     if isinstance(text, str) and len(text) <= 2_000 and _LOCAL_PATH.match(text) and not text.startswith("/sign-"):
-        return text
+        return "/" if ".." in unquote(urlsplit(text).path).split("/") else text
     return "/"
 
 
@@ -50,7 +51,7 @@ async def show_sign_in(request: Request, here: Here) -> Response:
             # Whoever follows a link from another site comes without the strict cookie; asking once more from a page
             # of ours brings it along.
             again = f"/sign-in?{urlencode({'next': there, 'again': 1})}"
-            return await sign_in_page(request, there, headers={"Refresh": f"0; url={again}"})
+            return await sign_in_page(request, there, headers={"Refresh": f"0; url={url(again)}"})
         account = authenticator_of(request).company.named_by_proxy(request)
         if account is not None:
             authenticator_of(request).rate_limiter.spend("sign-ins with a company account", account.subject)
@@ -103,7 +104,8 @@ async def enter(request: Request, here: ScopedState, account: Account, there: st
     name = await authenticator.company.admit(account, via)
     authenticator.notify_rights_changed()
     onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
-    response = await sign_in_page(request, there, name=name, onward=onward, headers={"Refresh": f"0; url={onward}"})
+    headers = {"Refresh": f"0; url={url(onward)}"}
+    response = await sign_in_page(request, there, name=name, onward=onward, headers=headers)
     await authenticator.sessions.open(request, response, name)
     await here.services.audit_log.record("session.open", name, via)
     return response

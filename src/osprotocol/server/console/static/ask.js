@@ -3,14 +3,14 @@
 import { turnOff } from "./forms.js";
 import { fragmentOf } from "./fragment.js";
 import { onEvents } from "./live.js";
-import { all, announce, find, on, say } from "./page.js";
+import { all, announce, find, on, say, url } from "./page.js";
 import { updateBadge } from "./refresh.js";
 
 const open = () => all("[data-mark]:has(form[data-answer])");
 
 /** If the request has changed, the buttons make place for what came of it. */
 async function check(ask) {
-  const found = await fragmentOf(`/requests/${encodeURIComponent(ask.dataset.request)}`).catch(() => null);
+  const found = await fragmentOf(url(`/requests/${encodeURIComponent(ask.dataset.request)}`)).catch(() => null);
   const now = found && find("[data-mark]", found.content);
   if (!now || now.dataset.mark === ask.dataset.mark) return;
   ask.dataset.stale = "yes";

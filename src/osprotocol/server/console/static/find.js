@@ -1,7 +1,7 @@
 // Find anything: Ctrl or Cmd K opens one field, and the server answers while one types.
 
 import { fragmentOf } from "./fragment.js";
-import { all, find, isPlain, main, on, plural, say } from "./page.js";
+import { all, find, isPlain, main, on, plural, say, url } from "./page.js";
 
 const isMac = /Mac|iP/.test(navigator.platform);
 const dialog = find("#find");
@@ -31,7 +31,7 @@ function buttonsFor(text) {
 
 async function look() {
   const text = field.value.trim();
-  const found = await fragmentOf(`/find?q=${encodeURIComponent(text)}`).catch(() => null);
+  const found = await fragmentOf(url(`/find?q=${encodeURIComponent(text)}`)).catch(() => null);
   if (!found || text !== field.value.trim()) return;
   const here = document.createElement("ul");
   here.className = "rows";

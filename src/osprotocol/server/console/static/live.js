@@ -1,12 +1,14 @@
 // What comes live. One window of a browser keeps the stream of events, and the others hear from it.
 
 import { fragmentOf } from "./fragment.js";
-import { isSignedIn, on, pause } from "./page.js";
+import { isSignedIn, on, pause, url } from "./page.js";
 import { setState, state } from "./state.js";
 import { blocksOf } from "./stream.js";
 
 const listeners = new Set();
-const channel = isSignedIn && "BroadcastChannel" in globalThis ? new BroadcastChannel("osprotocol") : null;
+// Consoles under different paths of one host must not share a stream.
+const NAME = `osprotocol${url("/").slice(0, -1)}`;
+const channel = isSignedIn && "BroadcastChannel" in globalThis ? new BroadcastChannel(NAME) : null;
 let cursor = Number(document.body.dataset.cursor ?? 0);
 
 /** Called with each batch of events; an empty one asks to look again at everything. */
@@ -37,7 +39,7 @@ async function readStream() {
   let watchdog = setTimeout(() => control.abort(), 15000);
   let end = "off";
   try {
-    const answer = await fetch(`/api/v1/events?after=${cursor}`, {
+    const answer = await fetch(url(`/api/v1/events?after=${cursor}`), {
       headers: { Accept: "text/event-stream", Prefer: "return=minimal", "Last-Event-ID": String(cursor) },
       signal: control.signal,
       cache: "no-store",
@@ -98,6 +100,6 @@ if (isSignedIn) on("DOMContentLoaded", () => {
   setState("wait");
   setInterval(() => ["live", "wait", "out"].includes(state) || deliver([]), 10000);
   follow();
-  if (navigator.locks) navigator.locks.request("osprotocol-stream", lead);
+  if (navigator.locks) navigator.locks.request(`${NAME}-stream`, lead);
   else lead();
 });

@@ -7,6 +7,9 @@ export const pause = (milliseconds) => new Promise((done) => setTimeout(done, mi
 export const place = () => new URL(location.href);
 export const plural = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
 
+/** The address of one of the server's paths, which may be under a prefix. This file is in PREFIX/static/HASH/. */
+export const url = (path) => new URL("../..", import.meta.url).pathname + path.slice(1);
+
 /** The content of the page. The element stays; what is in it is exchanged. */
 export const main = find("#main");
 export const isSignedIn = "cursor" in document.body.dataset;

@@ -1,8 +1,8 @@
 // Notifications on this device: its browser gives an address at the push service of its maker, and a form sends that.
 
-import { find, on, say } from "./page.js";
+import { find, on, say, url } from "./page.js";
 
-const WORKER = "/worker.js";
+const WORKER = url("/worker.js");
 const form = find("#add-device");
 const problem = find("#device-problem");
 const policy = globalThis.trustedTypes?.createPolicy("osprotocol-worker", { createScriptURL: () => WORKER });
@@ -18,8 +18,8 @@ async function subscribe() {
   if ((await Notification.requestPermission()) !== "granted") {
     throw new Error("Notifications are blocked. Allow them for this page in the settings of the browser.");
   }
-  await navigator.serviceWorker.register(policy ? policy.createScriptURL(WORKER) : WORKER);
-  const { pushManager } = await navigator.serviceWorker.ready;
+  const { pushManager } = await navigator.serviceWorker.register(policy ? policy.createScriptURL(WORKER) : WORKER);
+  await navigator.serviceWorker.ready;
   // An address that was made for another server is of no use to this one.
   await (await pushManager.getSubscription())?.unsubscribe();
   return pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: data(form.dataset.key) });

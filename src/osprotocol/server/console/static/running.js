@@ -1,6 +1,6 @@
 // What running steps send, on the page of their run. It grows here until the result of the step takes its place.
 
-import { find, main, pause } from "./page.js";
+import { find, main, pause, url } from "./page.js";
 import { blocksOf } from "./stream.js";
 
 const area = find("#parts");
@@ -63,7 +63,7 @@ function settle({ key, type, data }) {
 }
 
 async function read(control) {
-  const address = `/api/v1/runs/${main.dataset.run}/events?after=${main.dataset.event}`;
+  const address = url(`/api/v1/runs/${main.dataset.run}/events?after=${main.dataset.event}`);
   const headers = { Accept: "text/event-stream", Prefer: "return=minimal" };
   const answer = await fetch(address, { headers, signal: control.signal, cache: "no-store" });
   if (!answer.ok) return;

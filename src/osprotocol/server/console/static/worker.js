@@ -7,6 +7,7 @@ self.addEventListener("push", (event) => {
 
 self.addEventListener("notificationclick", (event) => {
   event.notification.close();
+  const { scope } = self.registration;
   const there = new URL(event.notification.data, location.origin);
-  event.waitUntil(self.clients.openWindow(there.origin === location.origin ? there.href : "/inbox"));
+  event.waitUntil(self.clients.openWindow(there.href.startsWith(scope) ? there.href : `${scope}inbox`));
 });
