@@ -23,6 +23,7 @@ from osprotocol.server.http import middleware
 from osprotocol.server.http.old_clients import OldClients
 from osprotocol.server.http.openapi import describe
 from osprotocol.server.http.prefix import UnderPrefix
+from osprotocol.server.inbound.refusals import CountedRefusals
 from osprotocol.server.metrics import Measured, Metrics
 from osprotocol.server.outage import DatabaseWatch, unfinished_page
 from osprotocol.server.routes import (
@@ -90,7 +91,7 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app.add_middleware(OldClients)
     app.add_middleware(DatabaseWatch, engine)
     middleware.install(app, settings, unfinished_page)
-    app.middleware_stack = Measured(app.middleware_stack, metrics)  # type: ignore[arg-type]
+    app.middleware_stack = Measured(CountedRefusals(app.middleware_stack, services), metrics)  # type: ignore[arg-type]
     if settings.prefix:
         app.middleware_stack = UnderPrefix(app.middleware_stack, settings.prefix)
     return app

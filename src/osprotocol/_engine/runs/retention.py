@@ -17,6 +17,7 @@ from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
+from osprotocol._store.tallies import count_deleted
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
 from osprotocol._values.json import decode
@@ -144,6 +145,7 @@ def _remove_unneeded(
     members = {key for family, dependent in zip(ended, dependents, strict=True) if dependent is None for key in family}
     if members:
         _audit_decisions(transaction, members, who)
+        count_deleted(transaction, map(transaction.state, members))
         _remove(transaction, members)
     return members, set(candidates).difference(*ended)
 

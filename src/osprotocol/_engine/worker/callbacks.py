@@ -26,7 +26,8 @@ from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.redacted_errors import redacted_copy
-from osprotocol._store.transaction import Change, Transaction
+from osprotocol._store.tallies import Tally, add_tallies
+from osprotocol._store.transaction import Change, Grouped, Transaction
 from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
@@ -133,6 +134,10 @@ class Callbacks:
             detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip
             self._host.writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
+            if state is not None:
+                now = self._host.clock.now()
+                tally = Tally("callback", state.workflow, now, now, reason=f"{name} raised {info['type']}")
+                self._host.writer.put_quietly(lambda _: Grouped(add_tallies, tally))
             return None
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:

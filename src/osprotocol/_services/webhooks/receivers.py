@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from osprotocol._foundation.ids import check_name
 from osprotocol._store.database import Database
+from osprotocol._store.tallies import Tally, add_tallies
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import acting
 from osprotocol.errors import ReceiverNotFoundError
@@ -64,9 +65,12 @@ class Receivers:
     async def record_skipped(self, name: str, delivery: str, event: str | None, reason: str) -> None:
         """Add an audit record for a delivery that was acknowledged, but became neither a run nor a message."""
         detail = {"receiver": name, "delivery": delivery, "event": event, "reason": reason}
-        await self._database.write(
-            lambda transaction: transaction.audit("receiver.skip", None, None, detail, by=f"webhook:{name}")
-        )
+
+        def record(transaction: Transaction) -> None:
+            add_tallies(transaction, [Tally("skipped", name, transaction.now, transaction.now)])
+            transaction.audit("receiver.skip", None, None, detail, by=f"webhook:{name}")
+
+        await self._database.write(record)
 
     async def delete(self, name: str, *, by: str) -> None:
         """Delete a receiver.
