@@ -24,6 +24,14 @@ groups:
         annotations:
           summary: The database accepts no changes. The server's log has the reason.
 
+      # Everything that Today and osp doctor report, with the severity of the incident. The rules below it watch
+      # single figures: keep those whose thresholds you want to set yourself.
+      - alert: OspIncident
+        expr: max by (job, kind, subject, severity) (osp_incidents{severity!="info"}) > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.subject }} has an incident of kind {{ $labels.kind }}. See osp doctor."
+
       - alert: OspNoWorker
         expr: >-
           max by (job, workflow) (osp_ready_oldest_seconds) > 300

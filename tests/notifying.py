@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -31,6 +32,7 @@ class Office:
     Attributes:
         sent: what was sent, oldest first.
         broken: channels that fail.
+        others: further servers, which look at the same time.
     """
 
     def __init__(self, client: VirtualClient) -> None:
@@ -39,6 +41,7 @@ class Office:
         self.sent: list[Digest] = []
         self.broken = set[str]()
         self.notifier = self.new_notifier()
+        self.others: list[NotificationDispatcher] = []
 
     def new_notifier(self, *, strict: bool = True) -> NotificationDispatcher:
         """One more server, or this one after a crash."""
@@ -70,13 +73,20 @@ class Office:
         await self.client.clock.settle()
         return run
 
+    async def beat(self) -> None:
+        """Write the worker's heartbeat. That follows real time, so after a jump the worker seems to be blocked."""
+        if self.engine.store.owner is not None:
+            self.engine._membership._beat()
+            await self.engine.writer.drain()
+
     async def look(self) -> list[str]:
         """Let the server look until it has nothing to do; gives who was told, where, since the last time."""
         before = len(self.sent)
+        await self.beat()
         while True:
             known = len(self.sent)
-            await self.notifier.work()
-            await self.notifier.drain()
+            await asyncio.gather(*(one.work() for one in (self.notifier, *self.others)))
+            await asyncio.gather(*(one.drain() for one in (self.notifier, *self.others)))
             if len(self.sent) == known:
                 return sorted(f"{one.destination.owner} {one.destination.channel}" for one in self.sent[before:])
 

@@ -16,6 +16,7 @@ RULES = {rule["alert"]: rule for rule in yaml.safe_load((DEPLOY / "alerts.yml").
 MINUTES = 30
 LANE = '{workflow="pay",queue="default"}'
 HEALTHY = {
+    'osp_incidents{kind="backlog",subject="pay",severity="info"}': "500",
     f"osp_queue_limited{LANE}": "5",
     f"osp_queue_paused{LANE}": "0",
     f"osp_queue_oldest_seconds{LANE}": "2",
@@ -45,6 +46,10 @@ TROUBLE = {
     "OspServerDown": ({"up{}": "0"}, {}),
     "OspDatabaseDown": ({"osp_database_up{}": "0"}, {}),
     "OspDatabaseRejectsChanges": ({"osp_problems{}": "1"}, {}),
+    "OspIncident": (
+        {'osp_incidents{kind="hung",subject="pay",severity="warning"}': "3"},
+        {"kind": "hung", "subject": "pay", "severity": "warning"},
+    ),
     "OspNoWorker": (WAITING | {'osp_workers{workflow="pay"}': "0"}, {"workflow": "pay"}),
     "OspBacklog": (WAITING, {"workflow": "pay"}),
     "OspLimitBacklog": ({f"osp_queue_limited{LANE}": "700"}, {"workflow": "pay"}),
@@ -84,7 +89,10 @@ def expect(tmp_path, changed, firing, labels):
     if firing is not None:
         rule = RULES[firing]
         summary = re.sub(r"{{ \$labels\.(\w+) }}", lambda found: labels[found[1]], rule["annotations"]["summary"])
-        alert = {"exp_labels": {"job": "osp", **labels, **rule["labels"]}, "exp_annotations": {"summary": summary}}
+        alert = {
+            "exp_labels": {"job": "osp", **labels, **rule.get("labels", {})},
+            "exp_annotations": {"summary": summary},
+        }
         checks.append({"alertname": firing, "eval_time": f"{MINUTES}m", "exp_alerts": [alert]})
     test = {"interval": "1m", "input_series": series, "alert_rule_test": checks}
     (tmp_path / "test.yml").write_text(yaml.safe_dump({"rule_files": [str(DEPLOY / "alerts.yml")], "tests": [test]}))
@@ -126,6 +134,7 @@ async def scrape():
     async with testing.connect(autojump=False) as client, Served(client) as served:
         await client.schedule("nightly", timedelta(hours=1), alerted.create_run())
         await served.services.webhooks.set("crm", "https://crm.example.org/hook", [], by="tests")
+        await client.pause_queue("unused")
         served.app.state.metrics.notified("mail", False)
         await served.token_of("prometheus")
         _, secret = await served.services.tokens.add("prometheus", "scrape", ("viewer",), by="tests")

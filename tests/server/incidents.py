@@ -7,7 +7,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from osprotocol import Context, Limit, Retry, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S
-from osprotocol.cli.commands.queues import incidents
+from osprotocol._services.incidents.survey import take_survey
+from osprotocol.cli.commands import doctor
 
 HOURLY = Retry(5, delay_ms=3_600_000, backoff="none", jitter=0)
 DAY_US = 86_400_000_000
@@ -29,6 +30,11 @@ async def get(made, path, person="operator"):
     await made.client.clock.settle()
     async with made.http(person) as http:
         return (await http.get(path)).raise_for_status()
+
+
+async def diagnosis(made):
+    survey = await take_survey(engine_of(made.client).database, is_thorough=True)
+    return [one async for one in doctor._check_work(made.client, survey)]
 
 
 async def lanes(made, name, person="operator"):
@@ -97,7 +103,7 @@ async def a_paused_workflow_promises_no_next_try(made):
     await crm_sync.start()
     await made.client.clock.settle()
     await made.client.pause_workflow(crm_sync.name)
-    retrying, _ = incidents(await engine_of(made.client).queues())
+    [retrying] = [one for one in await diagnosis(made) if one.check == "retrying"]
     for text in (retrying.message, (await get(made, "/today")).text):
         assert "no try while it is paused" in text
 
@@ -105,7 +111,7 @@ async def a_paused_workflow_promises_no_next_try(made):
 async def the_doctor_quotes_an_error_without_its_password(made):
     await crm_sync.start("postgres://app:hunter2@db/crm")
     await made.client.clock.settle()
-    [retrying] = incidents(await engine_of(made.client).queues())
+    [retrying] = [one for one in await diagnosis(made) if one.check == "retrying"]
     assert "postgres://[redacted]@db/crm" in retrying.message
 
 

@@ -100,7 +100,6 @@ from osprotocol.workflow import Workflow, find_workflow, known_workflows
 
 T = TypeVar("T")
 _EVENTS_AT_ONCE = 500
-_OBSERVE_WORKERS_S = 600.0
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
 _SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume, c.RetryNow)
@@ -616,8 +615,8 @@ class EmbeddedEngine:
 
     async def queues(self) -> list[QueueHealth]:
         self._check_open()
-        self.store.follow(_OBSERVE_WORKERS_S)
-        return await self.readers.read(lambda one: read_queues(one, self.clock.now(), self.store.liveness.is_alive))
+        is_alive = self.database.observe_workers()
+        return await self.readers.read(lambda one: read_queues(one, self.clock.now(), is_alive))
 
     async def statistics(self) -> Statistics:
         self._check_open()
@@ -645,8 +644,8 @@ class EmbeddedEngine:
     async def workers(self) -> list[WorkerInfo]:
         await self._yield_to_loop()
         rows = await self.readers.read_small(lambda one: one.rows_for_display("all_workers", (limits.PAGE_SIZE,)), ())
-        self.store.follow(_OBSERVE_WORKERS_S)  # for the next call: only an observer sees that a heartbeat has stopped
-        return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
+        is_alive = self.database.observe_workers()
+        return [worker_info(row, self.clock.now(), is_alive) for row in rows]
 
     async def set_paused(self, kind: PauseKind, name: str, paused: bool, reason: str | None, by: str) -> PauseInfo:
         self._check_open()

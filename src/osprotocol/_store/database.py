@@ -19,6 +19,8 @@ from osprotocol.engine import acting
 
 T = TypeVar("T")
 
+_OBSERVE_WORKERS_S = 600.0
+
 
 @dataclass(eq=False, repr=False)
 class Database:
@@ -43,6 +45,11 @@ class Database:
     def path(self) -> Path | None:
         """The SQLite file; None for PostgreSQL."""
         return self._store.path
+
+    def observe_workers(self) -> Callable[[int], bool]:
+        """Return whether the worker with a key is alive. Only an observer sees that a heartbeat has stopped."""
+        self._store.follow(_OBSERVE_WORKERS_S)
+        return self._store.liveness.is_alive
 
     async def read(self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""

@@ -6,6 +6,7 @@ Each surface has its own layout and escaping, and takes the words from here.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from datetime import timedelta
 from typing import Final, assert_never
 
@@ -19,6 +20,9 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import Retrying, RunSnapshot, Waiting
 
 NEEDS_DEVELOPER: Final = "a developer must look at it"
+HIDDEN_FAILURE: Final = "a child run of another workflow did not complete"
+_CHILD_FAILURE: Final = re.compile(r"child run \S+ of workflow '([^']+)' ")
+"""The start of the message of `ChildFailedError`, which continues with the child's error."""
 _WRAPPER_ERRORS: Final = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
 _ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed", "cancelled": "was cancelled"}
 
@@ -213,3 +217,8 @@ def describe_pause(kind: str, name: str) -> str:
 def is_pause(stuck: str | None) -> bool:
     """Return whether the reason why a run is stuck is one of `describe_pause`."""
     return re.match(r"(queue|workflow) '[^']+' is paused;", stuck or "") is not None
+
+
+def without_hidden_child(text: str, sees: Callable[[str], bool]) -> str:
+    """Return a text, or a replacement if it quotes the error of a child run whose workflow is hidden."""
+    return text if all(map(sees, _CHILD_FAILURE.findall(text))) else HIDDEN_FAILURE

@@ -16,7 +16,7 @@ class Address(Wire):
         to: the address in that channel, for example an e-mail address. Empty if the channel needs none.
         after_ms: milliseconds to wait. The notification is sent only if the request is still open then.
         outcomes: whether to also notify the person of how their runs end, and how people decide on them.
-        problems: whether to also send failed runs, runs that need attention, and schedules that start no runs.
+        problems: whether to also send failed runs, runs that need attention, and lasting incidents.
     """
 
     channel: str

@@ -16,11 +16,12 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S, OUTCOMES
 from osprotocol._engine.views.statistics import Decisions
 from osprotocol._foundation.clock import monotonic_s, to_datetime
+from osprotocol._services.incidents.rules import find_incidents
+from osprotocol._services.incidents.survey import Survey
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.protocol.webhook import WebhookInfo
 from osprotocol.server.streaming.hub import Hub
 
 DATABASE_UP = "osp_database_up", "Whether the server reaches its database. At 0, this is the only metric."
@@ -80,15 +81,18 @@ class Metrics:
         self,
         statistics: Statistics,
         problems: int,
-        webhooks: Iterable[WebhookInfo],
         decisions: Decisions,
-        schedules: Sequence[ScheduleInfo],
-        workers: Iterable[WorkerInfo],
-        queues: Sequence[QueueHealth],
+        survey: Survey,
         skipping_since: Mapping[str, int],
         durations: Mapping[tuple[str, str, int], tuple[int, int]],
     ) -> bytes:
         """Everything in Prometheus's text format."""
+        webhooks, schedules, workers, queues = survey.webhooks, survey.schedules, survey.workers or (), survey.queues
+        incidents = GaugeMetricFamily(
+            "osp_incidents", "What each incident affects, such as its runs.", labels=["kind", "subject", "severity"]
+        )
+        for one in find_incidents(survey):
+            incidents.add_metric([one.kind, one.subject, one.severity], max(1, one.count))
         runs = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
         for status, count in statistics.runs.items():
             runs.add_metric([status], count)
@@ -128,7 +132,7 @@ class Metrics:
         now += _schedule_gauges(schedules, skipping_since, statistics.at) + _worker_gauges(workers, statistics.at)
         named = [one for one in queues if one.workflow]
         now += [*_workflow_gauges(named), *_queue_gauges(queues), _duration_histogram(named, durations)]
-        return generate_latest(_Told([runs, ages, waits, *now, *self._registry.collect()]))
+        return generate_latest(_Told([runs, ages, waits, incidents, *now, *self._registry.collect()]))
 
 
 def _workflow_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:

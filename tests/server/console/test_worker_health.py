@@ -9,8 +9,8 @@ import pytest
 
 from osprotocol import Context, step, testing, workflow
 from osprotocol._foundation import limits
-from osprotocol.cli.commands import doctor
 from tests.patience import PATIENCE_S
+from tests.server.incidents import diagnosis
 from tests.server.security.world import world
 
 began, released = threading.Event(), threading.Event()
@@ -58,9 +58,7 @@ def pass_time(made, seconds):
 
 
 async def findings(made):
-    return [
-        (one.level, one.message) async for one in doctor._check_workers_and_runs(made.client) if one.check == "workers"
-    ][1:]
+    return [(one.level, one.message) for one in await diagnosis(made) if one.check == "workers"][1:]
 
 
 async def metric(made, name):

@@ -101,7 +101,7 @@ async def test_a_user_gets_no_problems_of_workflows_that_they_may_not_see():
         assert await it.wait(15 * MINUTE) == []
 
 
-async def test_a_run_that_needs_attention_is_sent_once():
+async def test_a_run_that_needs_attention_is_sent_once_and_so_is_the_end_of_that():
     calls = iter(("first", "changed"))
 
     @workflow(name="changing")
@@ -114,12 +114,15 @@ async def test_a_run_that_needs_attention_is_sent_once():
         await run.send("first")
         assert await it.wait(5 * MINUTE) == ["ops mail"]
         assert last_message(it).subject == f"Run {run.id} of changing needs attention"
+        assert await it.wait(5 * MINUTE) == []
+        await run.cancel(graceful=False)
+        assert (await it.wait(8 * MINUTE), last_message(it).subject[:18]) == (["ops mail"], "Resolved: changing")
 
 
 async def test_an_overdue_schedule_is_sent_once_also_across_a_restart():
     async with watched() as it:
         await dead_schedule(it)
-        assert (await it.wait(11 * MINUTE), await it.wait(MINUTE)) == ([], ["ops mail"])
+        assert (await it.wait(15 * MINUTE), await it.wait(MINUTE)) == ([], ["ops mail"])
         assert last_message(it).subject == "Schedule nightly is overdue"
         it.notifier = it.new_notifier()
         assert await it.wait(30 * MINUTE) == []
@@ -136,6 +139,6 @@ async def test_a_problem_of_a_schedule_is_sent_again_until_it_arrives():
     async with watched() as it:
         await dead_schedule(it)
         it.broken.add("mail")
-        await it.wait(12 * MINUTE)
+        await it.wait(16 * MINUTE)
         it.broken.clear()
         assert await it.wait(10 * MINUTE) == ["ops mail"]

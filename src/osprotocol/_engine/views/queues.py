@@ -20,6 +20,7 @@ from osprotocol._lifecycle.snapshot import retrying_of
 from osprotocol._lifecycle.state import QUEUE, RequestState
 from osprotocol._runtime.versions import Peer, codes_in, definitions_in, known_in
 from osprotocol._store.interface import Reader
+from osprotocol._store.reader import Need
 from osprotocol._values.json import decode_or
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol._pauses import PauseInfo
@@ -68,9 +69,14 @@ class _Lane:
 
 def read_queues(reader: Reader, now: int, is_alive: Callable[[int], bool]) -> list[QueueHealth]:
     """Return every workflow with runs, workers, a schedule or a pause, once for each of its queues, sorted by name."""
-    always = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules", "ended_workflows"
-    reader.fetch([("unfinished_groups", (now,)), *((query, ()) for query in always)])
+    reader.fetch(first_needs(now))
     return _Survey(reader, now, is_alive).read()
+
+
+def first_needs(now: int) -> list[Need]:
+    """Return the queries with which `read_queues` begins."""
+    always = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules", "ended_workflows"
+    return [("unfinished_groups", (now,)), *((query, ()) for query in always)]
 
 
 class _Survey:

@@ -12,7 +12,8 @@ from osprotocol._foundation.clock import US_PER_S
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._services.background import BackgroundService, RetryLaterError, SendResult
 from osprotocol._services.journal_cursor import Batch, JournalCursor
-from osprotocol._services.notifications import outbox, problems, run_results
+from osprotocol._services.notifications import episodes, outbox, run_results
+from osprotocol._services.notifications.incident_watch import IncidentWatch
 from osprotocol._services.notifications.outbox import Digest, Notification, Pace, Settlement
 from osprotocol._services.notifications.recipients import Destination, OpenRequestRow, Recipients
 from osprotocol._store.database import Database
@@ -55,6 +56,7 @@ class _Work(NamedTuple):
         due: the destinations to which something can be sent now.
         due_at: when something else is due.
         checkpoint: where the next scan continues, once all of this is written.
+        with_incidents: the ids of the destinations that have to be told of an incident.
     """
 
     new: list[Notification]
@@ -64,6 +66,8 @@ class _Work(NamedTuple):
     due: list[Destination]
     due_at: int
     checkpoint: _Checkpoint | None
+    recipients: Recipients
+    with_incidents: set[str]
 
 
 class NotificationDispatcher(BackgroundService):
@@ -82,6 +86,7 @@ class NotificationDispatcher(BackgroundService):
         self._semaphore_by_channel = {name: asyncio.Semaphore(CHANNEL_CONCURRENCY) for name in channels}
         self._task_by_address: dict[str, asyncio.Task[None]] = {}
         self._failing_channels = set[str]()
+        self._watch = IncidentWatch(database)
         self._journal = JournalCursor()
         self._checkpoint: _Checkpoint | None = None
 
@@ -93,13 +98,18 @@ class NotificationDispatcher(BackgroundService):
     async def work(self) -> int:
         """Update the outbox and start sending what is due. Return when to scan again."""
         work = await self._scan(self._find_work)
-        while await self._store(work):
-            work = await self._scan(self._find_work)
+        is_stale = False
+        if work.recipients.problem_destinations:
+            with self._errors.guard("cannot look for incidents", unless=is_outage):
+                is_stale = await self._watch.check(work.recipients)
+        while await self._store(work) or is_stale:
+            work, is_stale = await self._scan(self._find_work), False
         for destination in work.due:
             if destination.id not in self._task_by_address:
-                task = self._task_by_address[destination.id] = start_task(self._deliver(destination))
+                delivery = self._deliver(destination, has_incident=destination.id in work.with_incidents)
+                task = self._task_by_address[destination.id] = start_task(delivery)
                 task.add_done_callback(partial(self._on_finished, destination.id))
-        return work.due_at
+        return min(work.due_at, self._watch.due_at) if work.recipients.problem_destinations else work.due_at
 
     async def drain(self) -> None:
         """Wait until every message in flight has arrived or failed."""
@@ -147,14 +157,11 @@ class NotificationDispatcher(BackgroundService):
                     new.append(Notification(request.run, request.key, one.id, request.revision, due_at))
         closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
         due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
-        if recipients.problem_destinations and not closed:
-            current = problems.read_schedule_problems(reader, now)
-            for one in recipients.problem_destinations:
-                if problems.unknown_at(reader, one, recipients, current):
-                    due_at_by_address[one.id] = now
-        due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, now)
+        with_incidents = {one.id for one in recipients.problem_destinations if self._watch.news_for(reader, one)}
+        due_at_by_address |= dict.fromkeys(with_incidents, now)
+        due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, with_incidents, now)
         results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
-        return _Work(new, closed, results, has_more, due, due_at, checkpoint)
+        return _Work(new, closed, results, has_more, due, due_at, checkpoint, recipients, with_incidents)
 
     def _read_changed(self, reader: Reader, recipients: Recipients) -> tuple[list[Notification], list[OpenRequestRow]]:
         """Return the notifications and open requests of the runs changed since the checkpoint; all if users changed."""
@@ -174,7 +181,12 @@ class NotificationDispatcher(BackgroundService):
         return list(map(Notification._make, notifications)), list(map(OpenRequestRow._make, requests))
 
     def _find_due(
-        self, reader: Reader, destinations: Iterable[Destination], due_at_by_address: dict[str, int], now: int
+        self,
+        reader: Reader,
+        destinations: Iterable[Destination],
+        due_at_by_address: dict[str, int],
+        with_incidents: set[str],
+        now: int,
     ) -> tuple[list[Destination], int]:
         """Return the destinations to which something can be sent now, and when to scan again."""
         pace_by_address = outbox.pace_by_address(reader.query)
@@ -182,7 +194,8 @@ class NotificationDispatcher(BackgroundService):
         for one in destinations:
             if one.id in due_at_by_address and one.channel in self._semaphore_by_channel:
                 at, pace = due_at_by_address[one.id], pace_by_address.get(one.id, Pace())
-                at = max(at, outbox.pause_ends_at(reader.query, one.id, pace, max(at, now)))
+                has_incident = one.id in with_incidents
+                at = max(at, outbox.pause_ends_at(reader.query, one.id, pace, max(at, now), has_incident=has_incident))
                 if at <= now:
                     due.append(one)
                 else:
@@ -202,17 +215,19 @@ class NotificationDispatcher(BackgroundService):
 
     # ---------------------------------------------------------------------- sending
 
-    async def _deliver(self, destination: Destination) -> None:
+    async def _deliver(self, destination: Destination, *, has_incident: bool) -> None:
         """Send what is due at a destination. It runs as a task, so a slow channel delays no other."""
         database = self._database
         async with self._semaphore_by_channel[destination.channel]:
-            claimed = await database.commit(partial(outbox.claim, address=destination.id))
+            claimed = await database.commit(partial(outbox.claim, address=destination.id, has_incident=has_incident))
             if claimed is None:
                 return
             now = database.clock.now()
             digest, settlements = await database.read(
                 partial(outbox.read_digest, destination=destination, now=now, strict=self._strict, errors=self._errors)
             )
+            news = await database.read(partial(self._watch.news_for, destination=destination)) if has_incident else []
+            digest = digest._replace(problems=(*news, *digest.problems))
             sent = digest.size > 0
             problem, _, wait_us = await self._try_send(digest) if sent else SendResult()
             if sent:
@@ -220,8 +235,9 @@ class NotificationDispatcher(BackgroundService):
             if problem is not None:
                 abandoned = outbox.abandoned(settlements, claimed.pace, database.clock.now())
                 settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
-            elif digest.episodes:
-                await database.commit(partial(problems.remember, address=destination.id, episodes=digest.episodes))
+            elif news:
+                change = partial(episodes.after_sending, news=news)
+                await database.commit(partial(episodes.update, address=destination.id, change=change))
             await self._settle(destination.id, settlements)
             await database.commit(
                 partial(

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Any, Final, NamedTuple
 
@@ -19,11 +20,12 @@ from osprotocol._lifecycle.state import TITLE, RequestState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.background import backoff_us
-from osprotocol._services.notifications.problems import Problem, failure_of, read_schedule_problems, unknown_at
+from osprotocol._services.notifications.problems import Problem, failure_of
 from osprotocol._services.notifications.recipients import Destination, Recipients
 from osprotocol._store.directory import Query
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
+from osprotocol._text.status import without_hidden_child
 from osprotocol._tracing.error_log import ErrorLog, is_outage
 from osprotocol._values.json import decode_or
 from osprotocol.errors import CorruptDatabaseError
@@ -116,7 +118,6 @@ class Digest(NamedTuple):
     Attributes:
         person: the name of the recipient; None for a group.
         at: when it was compiled.
-        episodes: of the schedules' problems that the destination knows of once the message has arrived.
     """
 
     destination: Destination
@@ -125,7 +126,6 @@ class Digest(NamedTuple):
     requests: tuple[PendingRequest, ...] = ()
     results: tuple[RunResult, ...] = ()
     problems: tuple[Problem, ...] = ()
-    episodes: tuple[str, ...] = ()
 
     @property
     def size(self) -> int:
@@ -181,12 +181,14 @@ def pace_by_address(fetch: Query) -> dict[str, Pace]:
     return {address: Pace._make(columns) for address, *columns in fetch("all_addresses")}
 
 
-def pause_ends_at(fetch: Query, address: str, pace: Pace, now: int) -> int:
-    """Return when the next message may go to a destination: after its pause, or earlier for a deadline."""
+def pause_ends_at(fetch: Query, address: str, pace: Pace, now: int, *, has_incident: bool = False) -> int:
+    """Return when the next message may go to a destination: after its pause, or earlier for a deadline or incident."""
     if pace.next_at <= now or not pace.gap:
         return pace.next_at
     paused_at = pace.next_at - pace.gap
     [(urgent_at,)] = fetch("urgent_notification_at", address, paused_at, pace.next_at)
+    if has_incident and not pace.failures:
+        urgent_at = min(urgent_at or pace.next_at, paused_at + MIN_GAP_US)
     earliest_at = paused_at + min((1 + pace.failures) * US_PER_S, MIN_GAP_US)
     return min(pace.next_at, max(urgent_at or pace.next_at, earliest_at))
 
@@ -203,10 +205,12 @@ def delayed_until(reader: Reader, run: int, request: int, now: int, delay_us: in
     return now + min([delay_us, *halves])
 
 
-def claim(transaction: Transaction, address: str) -> Claim | None:
+def claim(transaction: Transaction, address: str, *, has_incident: bool = False) -> Claim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
     pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
-    is_paused = pause_ends_at(transaction.rows, address, pace, transaction.now) > transaction.now
+    is_paused = (
+        pause_ends_at(transaction.rows, address, pace, transaction.now, has_incident=has_incident) > transaction.now
+    )
     if is_paused or not transaction.try_execute("claim_address", address, pace.next_at, until):
         return None
     return Claim(address, until, pace)
@@ -222,16 +226,16 @@ def read_digest(
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
     pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
-    problems, episodes = _schedule_problems(reader, destination, recipients, now)
+    problems, sees = list[Problem](), partial(recipients.sees, destination.owner)
     for row in rows:
         request, due_at, was_sent = row.request, None, row.sent_at is not None
         if destination.wants_problems and (problem := _problem_in(reader, row, destination, len(problems))):
-            is_sent = recipients.sees(destination.owner, row.workflow)
-            problems += [problem] if is_sent else []
+            is_sent = sees(row.workflow)
+            problems += [problem._replace(detail=without_hidden_child(problem.detail, sees))] if is_sent else []
         elif row.revision == 0:
             # A closed request may have been opened again.
             has_ended = row.request_key == 0 or (request is not None and not request.is_open)
-            is_sent = has_ended and recipients.sees(destination.owner, row.workflow)
+            is_sent = has_ended and sees(row.workflow)
             if is_sent:
                 title = decode_or(row.labels, dict, {}).get(TITLE)
                 request = request and _with_edit(reader, request, len(results))
@@ -252,16 +256,7 @@ def read_digest(
             continue  # the next scan of the open requests updates or deletes this row
         settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
     person = recipients.name_of(destination.owner)
-    return Digest(destination, person, now, tuple(pending), tuple(results), tuple(problems), episodes), settlements
-
-
-def _schedule_problems(
-    reader: Reader, destination: Destination, recipients: Recipients, now: int
-) -> tuple[list[Problem], tuple[str, ...]]:
-    """Return the problems of schedules that are new to a destination, and if there are any, all current episodes."""
-    current = read_schedule_problems(reader, now) if destination.wants_problems else []
-    new = [one.problem for one in unknown_at(reader, destination, recipients, current)]
-    return new, tuple(one.episode for one in current) if new else ()
+    return Digest(destination, person, now, tuple(pending), tuple(results), tuple(problems)), settlements
 
 
 def _problem_in(reader: Reader, row: _DueRow, destination: Destination, position: int) -> Problem | None:

@@ -45,7 +45,7 @@ class Destination(NamedTuple):
         owner: the identity of a user, a group with its ``@``, or `EVERYBODY`.
         after_us: how long a request must be open before it is sent there.
         wants_results: whether the results of the owner's runs are also sent there.
-        wants_problems: whether the problems of all runs and schedules that the owner may see are also sent there.
+        wants_problems: whether the problems and incidents that the owner may see are also sent there.
     """
 
     owner: str
@@ -135,6 +135,10 @@ class Recipients:
             user = user_called(self._fetch, name)
             self._owner_by_alias[alias] = alias if user is None else identity(user.name)
         return self._owner_by_alias[alias]
+
+    def user_of(self, owner: str) -> UserInfo | None:
+        """Return the user that an owner is; None for a group."""
+        return self._user_by_owner.get(owner)
 
     def name_of(self, owner: str) -> str | None:
         """Return a user's name as they spell it; None for a group."""

@@ -40,7 +40,7 @@ class WebhookEndpoints:
 
     async def all(self) -> list[WebhookInfo]:
         """Return all webhooks without their secrets, sorted by name."""
-        return await self._database.read(_all_info)
+        return await self._database.read(all_info)
 
     async def find(self, name: str) -> Webhook:
         """Return a webhook with its secrets.
@@ -234,7 +234,8 @@ def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(patterns)) or DEFAULT_EVENTS
 
 
-def _all_info(reader: Reader) -> list[WebhookInfo]:
+def all_info(reader: Reader) -> list[WebhookInfo]:
+    """Return every webhook with the state of its deliveries."""
     return reader.map(lambda row: _info(reader, Webhook._make(row)), reader.rows("all_webhooks"))
 
 

@@ -49,3 +49,32 @@ SELECT name, at, at - started_at FROM (
     SELECT type, name, at, started_at FROM journal WHERE run = ?1 AND number > 100 ORDER BY number DESC LIMIT 100
   ) AS newest
 ) AS ends WHERE type IN ('step.completed', 'step.failed') AND started_at IS NOT NULL;
+
+-- Runs that failed, or that a deadline cancelled, and that nobody has retried.
+-- name: recent_losses
+SELECT CASE WHEN status = 'cancelled' THEN cancel_by END, min(ended_at), max(ended_at), count(*) FROM runs
+WHERE workflow = ? AND status = ? AND ended_at > ? AND /* indexed */ (parent IS NULL) AND coalesce(successor, '') = ''
+AND (status = 'failed' OR cancel_by IN ('expiry', 'timeout')) GROUP BY 1;
+
+-- name: unsuccessful_workflows
+SELECT workflow, status FROM ended_runs WHERE status <> 'completed' GROUP BY workflow, status HAVING sum(runs) > 0;
+
+-- Executing runs without an event since an instant.
+-- name: silent_runs
+SELECT key, id, workflow, worker, abandoned_step, last_at FROM (
+  SELECT key, id, workflow, (SELECT id FROM workers WHERE key = r.owner) AS worker, abandoned_step,
+    (SELECT at FROM journal WHERE run = r.key ORDER BY number DESC LIMIT 1) AS last_at
+  FROM runs r WHERE /* indexed */ (owner IS NOT NULL) AND (executing = 1 OR abandoned_step IS NOT NULL)
+) AS owned WHERE last_at <= ?;
+
+-- name: last_events
+SELECT type, j.position, CASE WHEN type = 'steps.running' THEN value END FROM journal j
+WHERE run = ? ORDER BY number DESC LIMIT ?;
+
+-- One of the open requests that the same people can answer, and their number. The largest groups come first.
+-- name: alike_requests
+SELECT min(id), workflow, count(*), min(opened_at) FROM (
+  SELECT id, (SELECT workflow FROM runs WHERE key = q.run) AS workflow, opened_at, kind, approvers, required, threshold,
+    rules, responses, at_sign
+  FROM requests q WHERE status = 'open' AND kind IN ('approval', 'input')
+) AS asked GROUP BY workflow, kind, approvers, required, threshold, rules, responses, at_sign ORDER BY 3 DESC, 4 LIMIT ?;

@@ -558,10 +558,6 @@ SELECT {schedules_read} FROM schedules WHERE name = ?;
 -- name: all_schedules
 SELECT {schedules_read} FROM schedules ORDER BY name;
 
--- name: troubled_schedules
-SELECT {schedules_read} FROM schedules
-WHERE paused_at IS NULL AND (next_at < ? OR error IS NOT NULL OR skipped_in_a_row > 1) ORDER BY name;
-
 -- name: schedules_set_by
 SELECT name FROM schedules WHERE set_by = ?;
 

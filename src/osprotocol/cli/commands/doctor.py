@@ -1,36 +1,41 @@
-"""The checks of `osp doctor`: first the database itself, then its workers, runs and services."""
+"""The checks of `osp doctor`: the database itself, then incidents, then each unfinished run and the accounts."""
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
-from datetime import timedelta
 from typing import TYPE_CHECKING, get_args
 
-from osprotocol._client.engine_access import engine_of
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
+from osprotocol._services.incidents.incident import Incident
+from osprotocol._services.incidents.rules import find_incidents
+from osprotocol._services.incidents.survey import Survey, take_survey
 from osprotocol._store.doctor import Finding, Level
 from osprotocol._text.status import is_pause
-from osprotocol.cli.commands.queues import incidents
-from osprotocol.cli.output import clean, duration, so_far
+from osprotocol.cli.commands.queues import line_of
+from osprotocol.cli.output import clean
 from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
 from osprotocol.connect import require_postgres
 from osprotocol.errors import NotSupportedError, OSProtocolError
 from osprotocol.protocol.request import RequestKind
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
-from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.protocol.webhook import WebhookInfo
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
     from osprotocol._store.quorum import Problem
 
 _MAX_LISTED = 5
-_QUORUM_ADVICE = "; add approvers, or use 'osp reassign OLD NEW'"
-_MAX_DELIVERY_LAG = timedelta(minutes=1)
+_CHECK_BY_KIND = {
+    "worker": "workers",
+    "limited": "backlog",
+    "schedule": "schedules",
+    "unanswerable": "quorum",
+    "notification": "addresses",
+}
+"""The names that ``--json`` has had since before there were kinds."""
 _UNFINISHED_STATUSES = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
 
 
@@ -45,13 +50,11 @@ async def check_everything(session: Session) -> list[Finding]:
             services = services_of(client)
             if session.is_shared:  # the SQLite checks have already verified the audit log
                 findings.append(await _check_audit_log(services))
-            findings += [one async for one in _check_workers_and_runs(client)]
-            findings += incidents(await engine_of(client).queues())
-            findings += _check_schedules([one.info for one in await client.schedules()])
-            findings += [_check_webhook(one) for one in await services.webhooks.all()]
+            survey = await take_survey(services.database, is_thorough=True)
+            findings += [one async for one in _check_work(client, survey)]
             findings += [one async for one in _check_notifications(services)]
             findings += await _check_approvers(services)
-            findings += _request_problems(await services.open_requests.problems())
+            findings += _useless_guards(await services.open_requests.problems())
     except OSProtocolError as error:
         findings.append(Finding("opening", "bad", str(error)))
     return findings
@@ -80,39 +83,8 @@ async def _check_audit_log(services: Services) -> Finding:
     return Finding("audit", "good", f"{number} records, none changed")
 
 
-def _check_schedules(schedules: list[ScheduleInfo]) -> list[Finding]:
-    """Report the schedules that start no runs. Skipping is intended with ``overlap="skip"``, so it is only a note."""
-    findings = [
-        Finding("schedules", "note" if one.is_blocked else "bad", clean(f"{one.name} {one.warning}"))
-        for one in schedules
-        if one.warning is not None
-    ]
-    if schedules and not findings:
-        paused = sum(one.paused_at is not None for one in schedules)
-        findings.append(Finding("schedules", "good", f"{len(schedules) - paused} on time, {paused} paused"))
-    return findings
-
-
-def _check_webhook(info: WebhookInfo) -> Finding:
-    """Report whether a webhook's messages are being delivered."""
-    name = clean(info.name)
-    since = "" if info.oldest_at is None else f"; messages wait for {duration(so_far(info.oldest_at))}"
-    if info.off_at is not None:
-        return Finding("webhook", "bad", f"{name}: {clean(info.off_reason)}{since}; 'osp webhook on {name}'")
-    if info.failing_since is not None and info.failed:
-        return Finding("webhook", "bad", f"{name}: {clean(info.failed[0].problem)}{since}; it is tried again")
-    if info.oldest_at is not None and so_far(info.oldest_at) > _MAX_DELIVERY_LAG:
-        return Finding("webhook", "bad", f"{name}{since}; start 'osp serve', which sends the messages")
-    return Finding("webhook", "good", f"{name}: everything is delivered")
-
-
 async def _check_notifications(services: Services) -> AsyncIterator[Finding]:
-    """Report failing notification addresses, and approvers who have no address."""
-    for reach in await services.addresses.all():
-        for one in reach.failing:
-            who, since = clean(reach.owner), duration(so_far(one.since))
-            problem = f"{who} by {one.channel}: {clean(one.problem)}, for {since}"
-            yield Finding("addresses", "bad", f"{problem}; 'osp reach {who} --test' tries again")
+    """Report approvers who have no address."""
     missing = await services.addresses.unreached_approvers()
     if missing:
         names = _abbreviated(["requests without approvers (*)" if one == EVERYBODY else one for one in missing])
@@ -127,22 +99,20 @@ async def _check_approvers(services: Services) -> list[Finding]:
     return [Finding("approvers", "note", problem)] if unknown else []
 
 
-def _request_problems(problems: list[tuple[str, Problem]]) -> list[Finding]:
-    """Report unreachable quorums, and guards that exclude nobody. List only the oldest few of each kind."""
+def _useless_guards(problems: list[tuple[str, Problem]]) -> list[Finding]:
+    """Report guards that exclude nobody. List only the oldest few of each kind."""
     findings = []
-    for kind in dict.fromkeys(problem.kind for _, problem in problems):
+    for kind in ("four_eyes", "not_by"):
         ids_by_text: dict[str, list[str]] = {}
         for request_id, problem in problems:
             if problem.kind == kind:
                 ids_by_text.setdefault(problem.text, []).append(request_id)
-        level: Level = "bad" if kind == "quorum" else "note"
-        check, advice = ("guards", "") if kind in ("four_eyes", "not_by") else ("quorum", _QUORUM_ADVICE)
         groups = list(ids_by_text.items())
         findings += [
-            Finding(check, level, f"{_abbreviated(ids)}: {clean(text)}{advice}") for text, ids in groups[:_MAX_LISTED]
+            Finding("guards", "note", f"{_abbreviated(ids)}: {clean(text)}") for text, ids in groups[:_MAX_LISTED]
         ]
         if rest := sum(len(ids) for _, ids in groups[_MAX_LISTED:]):
-            findings.append(Finding(check, level, f"and {rest} more requests like these"))
+            findings.append(Finding("guards", "note", f"and {rest} more requests like these"))
     return findings
 
 
@@ -151,15 +121,12 @@ def _abbreviated(names: list[str]) -> str:
     return ", ".join(map(clean, names[:_MAX_LISTED])) + more
 
 
-async def _check_workers_and_runs(client: Client) -> AsyncIterator[Finding]:
-    workers = await client.workers()
-    alive = [one for one in workers if one.status == "alive"]
+async def _check_work(client: Client, survey: Survey) -> AsyncIterator[Finding]:
+    alive = survey.workers or ()
     names = ", ".join(f"{one.id} ({one.runs} runs)" for one in alive[:_MAX_LISTED])
     yield Finding("workers", "good" if alive else "note", f"{len(alive)} alive{f': {names}' if names else ''}")
     for one in alive:
-        if one.problem is not None:
-            yield Finding("workers", "bad", clean(f"{one.id} ({one.name}) {one.problem}"))
-        elif one.abandoned_threads:
+        if one.abandoned_threads and one.problem is None:
             threads = f"abandoned threads: {one.abandoned_threads}; its log names the steps that they still execute"
             yield Finding("workers", "note", clean(f"{one.id} ({one.name}) has {threads}"))
     count_by_status, stuck = Counter[str](), list[RunSnapshot]()
@@ -169,11 +136,7 @@ async def _check_workers_and_runs(client: Client) -> AsyncIterator[Finding]:
             stuck.append(run)
     counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
     yield Finding("runs", "good", f"{count_by_status.total()} unfinished{f': {counts}' if counts else ''}")
-    if stuck:
-        reasons = "; ".join(f"{run.id}: {run.stuck or run.damaged}" for run in stuck[:_MAX_LISTED])
-        more = f"; and {len(stuck) - _MAX_LISTED} more" if len(stuck) > _MAX_LISTED else ""
-        yield Finding("stuck", "bad", f"{len(stuck)} stuck runs: {reasons}{more}")
-    else:
+    if not stuck:
         yield Finding("stuck", "good", "no stuck runs")
     count_by_kind = Counter[str]()
     async for request in client.requests():
@@ -181,3 +144,36 @@ async def _check_workers_and_runs(client: Client) -> AsyncIterator[Finding]:
     level: Level = "note" if count_by_kind["attention"] else "good"
     summary = ", ".join(f"{count_by_kind[kind]} {kind}" for kind in get_args(RequestKind))
     yield Finding("requests", level, f"open: {summary}; 'osp inbox' lists them")
+    for finding in _incident_findings(survey, stuck):
+        yield finding
+
+
+def _incident_findings(survey: Survey, stuck: list[RunSnapshot]) -> Iterator[Finding]:
+    """Report each incident, with the stuck runs that it explains, and the schedules and webhooks that have none."""
+    incidents = find_incidents(survey)
+    for one in incidents:
+        explained = one.workflows if one.kind in ("no-worker", "deadlock", "jammed") else ()
+        if own := [run for run in stuck if run.workflow in explained and not run.damaged]:
+            stuck = [run for run in stuck if run.workflow not in explained or run.damaged]
+            yield Finding("stuck", "bad", f"{clean(one.summary)}; {_describe_stuck(own)}")
+        else:
+            yield _finding_of(one, line_of(one))
+        yield from (_finding_of(effect, f"as a result: {line_of(effect)}") for effect in one.effects)
+    if stuck:  # damaged, or behind a slot that does not come free by itself
+        yield Finding("stuck", "bad", _describe_stuck(stuck))
+    if survey.schedules and not any(one.warning for one in survey.schedules):
+        paused = sum(one.paused_at is not None for one in survey.schedules)
+        yield Finding("schedules", "good", f"{len(survey.schedules) - paused} on time, {paused} paused")
+    for webhook in survey.webhooks:
+        if not any((one.kind, one.subject) == ("webhook", webhook.name) for one in incidents):
+            yield Finding("webhook", "good", f"{clean(webhook.name)}: everything is delivered")
+
+
+def _finding_of(incident: Incident, text: str) -> Finding:
+    return Finding(_CHECK_BY_KIND.get(incident.kind, incident.kind), "bad" if incident.fails_doctor else "note", text)
+
+
+def _describe_stuck(runs: list[RunSnapshot]) -> str:
+    reasons = "; ".join(f"{run.id}: {run.stuck or run.damaged}" for run in runs[:_MAX_LISTED])
+    more = f"; and {len(runs) - _MAX_LISTED} more" if len(runs) > _MAX_LISTED else ""
+    return f"{len(runs)} stuck runs: {reasons}{more}"

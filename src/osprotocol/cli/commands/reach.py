@@ -44,7 +44,7 @@ async def reach(
         bool,
         typer.Option(
             "--problems",
-            help="Also send failed runs, runs that need attention, and schedules that start no runs. Without new "
+            help="Also send failed runs, runs that need attention, and lasting incidents. Without new "
             "addresses, it applies to the current ones.",
         ),
     ] = False,

@@ -6,7 +6,6 @@ its concurrency limit. Any of them may belong to another workflow.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Any, Final, TypeVar
 
@@ -14,6 +13,7 @@ from pydantic import BaseModel
 
 from osprotocol._engine.views.holds import runs_named_in
 from osprotocol._lifecycle.state import START_STEP
+from osprotocol._text.status import HIDDEN_FAILURE, without_hidden_child
 from osprotocol.engine import Engine, EventHead
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Event, StepRecord
@@ -23,10 +23,7 @@ from osprotocol.server.auth.permissions import Principal
 V = TypeVar("V")
 
 OTHER_WORKFLOW: Final = "another workflow"
-_OTHER_FAILURE: Final = f"a child run of {OTHER_WORKFLOW} did not complete"
-_OTHER_ERROR: Final = {"type": "ChildFailedError", "message": _OTHER_FAILURE}
-_CHILD_FAILURE: Final = re.compile(r"child run \S+ of workflow '([^']+)' ")
-"""The start of the message of `ChildFailedError`, which continues with the child's error."""
+_OTHER_ERROR: Final = {"type": "ChildFailedError", "message": HIDDEN_FAILURE}
 _NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
 _OF_STARTS: Final = ("step.started", "step.completed", "step.failed")
 """The events that record a `ctx.start`, among other steps."""
@@ -103,7 +100,7 @@ class Scope:
 
     def _scrub(self, value: Any) -> Any:
         if isinstance(value, str):
-            return value if all(map(self._who.sees, _CHILD_FAILURE.findall(value))) else _OTHER_FAILURE
+            return without_hidden_child(value, self._who.sees)
         if isinstance(value, list | tuple):
             items = [self._scrub(item) for item in value]
             return value if all(new is old for new, old in zip(items, value, strict=True)) else type(value)(items)

@@ -27,6 +27,9 @@ from osprotocol._foundation.ids import check_id, typed_id
 from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState
+from osprotocol._services.incidents.incident import Incident
+from osprotocol._services.incidents.rules import find_incidents
+from osprotocol._services.incidents.survey import take_survey
 from osprotocol._store.reader import Reader
 from osprotocol._values.annex import notes_in
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
@@ -51,7 +54,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot, in_words
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.server.auth.permissions import Principal, permission_to_answer, sees_redacted
+from osprotocol.server.auth.permissions import Permission, Principal, permission_to_answer, sees_redacted
 from osprotocol.server.auth.redaction import (
     redact_any,
     redact_event,
@@ -380,8 +383,20 @@ class ScopedEngine:
 
     async def queues(self) -> list[QueueHealth]:
         """Return how the visible workflows are doing, with their errors redacted."""
-        visible = [one for one in await self._engine.queues() if self._who.sees(one.workflow)]
+        return self._visible_queues(await self._engine.queues())
+
+    def _visible_queues(self, queues: Sequence[QueueHealth]) -> list[QueueHealth]:
+        visible = [one for one in queues if self._who.sees(one.workflow)]
         return [redact_model(one, fully=self._fully) for one in self._scope.without_child_errors(visible)]
+
+    async def incidents(self, workflow: str | None = None) -> tuple[list[Incident], list[QueueHealth], int]:
+        """Return the visible incidents, redacted, with `queues` and the number of running workers."""
+        names = self._who.workflows if workflow is None else list(filter(self._who.sees, [workflow]))
+        survey = (await take_survey(self._engine.database)).limited_to(names)
+        queues = self._visible_queues(survey.queues)
+        found = find_incidents(replace(survey, queues=queues), is_admin=self._who.may(Permission.WEBHOOKS))
+        redacted = [replace(one, detail=redact_text(one.detail, fully=self._fully)) for one in found]
+        return redacted, queues, len(survey.workers or ())
 
     async def statistics(self) -> Statistics:
         """Return the statistics of the visible workflows."""

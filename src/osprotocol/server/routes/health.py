@@ -9,6 +9,7 @@ from pydantic_core import to_json
 from starlette.responses import Response
 
 from osprotocol._engine.readiness import Readiness
+from osprotocol._services.incidents.survey import take_survey
 from osprotocol.protocol._wire import Wire
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, responses_of
@@ -56,11 +57,10 @@ async def get_metrics(request: Request, here: Here, who: Annotated[Principal, al
     who.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
     problems = await readiness.problems(here.unscoped.engine.problems)
-    statistics, webhooks = await here.engine.statistics(), await here.services.webhooks.all()
-    decisions, schedules = await here.services.diagnostics.decision_statistics(), await here.engine.schedules()
-    workers, diagnostics = await here.engine.workers(), here.services.diagnostics
-    work = await here.engine.queues(), await diagnostics.skipping_since(), await diagnostics.duration_buckets()
-    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers, *work)
+    statistics, diagnostics = await here.engine.statistics(), here.services.diagnostics
+    decisions, survey = await diagnostics.decision_statistics(), await take_survey(here.services.database)
+    history = await diagnostics.skipping_since(), await diagnostics.duration_buckets()
+    text = request.app.state.metrics.text(statistics, len(problems), decisions, survey, *history)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 

@@ -107,7 +107,7 @@ async def test_an_overdue_schedule_shows_on_today_its_page_and_in_the_metrics() 
         await made.client.clock.advance(timedelta(hours=2))
         browser = await made.browser("viewer")
         today, page, listed = [(await browser.get(path)).text for path in ("/today", NIGHTLY, "/schedules")]
-        assert "Schedule nightly starts no runs" in today
+        assert "Schedule nightly is overdue" in today
         assert "Mars/Olympus" in page
         assert "Overdue: a run was due" in page
         assert ">overdue<" in listed

@@ -9,7 +9,10 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, TerminalError, workflow
+from osprotocol._services.incidents.rules import find_incidents
+from osprotocol._services.incidents.survey import Survey
 from osprotocol._text.format import share
+from osprotocol.protocol._queues import QueueHealth, Stopped
 from osprotocol.server.console.summaries.overview import Overview, sentences
 from tests.server.console.pages.test_run_page import opened, press, text_of
 from tests.server.console.reading import form_in
@@ -19,6 +22,15 @@ pytestmark = pytest.mark.slow
 
 NOW = datetime(2026, 12, 17, 6, 0, tzinfo=UTC)
 READY = "1 worker is ready."
+STOPPED = Stopped(runs=50, since=NOW, run_id="r", reason="its code changed")
+
+
+def lane(**figures):
+    return QueueHealth(workflow="deploy", queue="default", **figures)
+
+
+def incidents(**figures):
+    return find_incidents(Survey(NOW, [lane(**figures)]))
 
 
 @workflow(name="page-renew", title="Renew {customer}")
@@ -32,10 +44,10 @@ async def renew(ctx: Context, customer: str) -> None:
     [
         (Overview(), ("Nothing needs you.", READY)),
         (
-            Overview(ended=9, working=3, workers=2),
+            Overview(ended=9, working=5, workers=2, queues=[lane(executing=3)]),
             (
-                "Nothing needs you.", "9 runs ended in 24 hours, and none failed.",
-                "3 runs are in progress on 2 workers.",
+                "Nothing needs you.", "9 runs ended in 24 hours.",
+                "3 runs are in progress on 2 workers.", "2 runs wait for a timer or a child run.",
             ),
         ),
         (Overview(failed=118, same_cause=115), ("118 runs failed in 24 hours, 115 of them for one reason.", READY)),
@@ -43,16 +55,16 @@ async def renew(ctx: Context, customer: str) -> None:
         (Overview(failed=3, same_cause=1), ("3 runs failed in 24 hours.", READY)),
         (Overview(failed=1, same_cause=1), ("1 run failed in 24 hours.", READY)),
         (
-            Overview(failed=1, same_cause=1, stopped=2, open_requests=5, mine=1, oldest=NOW - timedelta(hours=4)),
+            Overview(failed=1, same_cause=1, open_requests=5, mine=1, oldest=NOW - timedelta(hours=4)),
             (
-                "1 run failed in 24 hours.", "2 runs stopped and need a developer.",
+                "1 run failed in 24 hours.",
                 "5 requests wait for people, the oldest for 4 h.", "1 of them is for you.", READY,
             ),
         ),
         (Overview(open_requests=1, mine=1, oldest=NOW), ("1 request waits for you.", READY)),
         (
-            Overview(open_requests=200, has_more_requests=True, stopped=50, has_more_stopped=True),
-            ("50+ runs stopped and need a developer.", "200+ requests wait for people.", READY),
+            Overview(open_requests=200, has_more_requests=True, incidents=incidents(stopped=STOPPED)),
+            ("50 runs stopped and need a developer.", "200+ requests wait for people.", READY),
         ),
         (
             Overview(workers=0, failed=1, same_cause=1),
@@ -60,7 +72,7 @@ async def renew(ctx: Context, customer: str) -> None:
              "1 run failed in 24 hours."),
         ),
         (
-            Overview(orphans={"deploy": 2}),
+            Overview(incidents=incidents(unserved=2, ready=2)),
             ("No running worker has workflow deploy, so 2 runs cannot continue.", READY),
         ),
     ],
@@ -68,7 +80,7 @@ async def renew(ctx: Context, customer: str) -> None:
 def test_what_needs_somebody_is_said_first(overview: Overview, said: tuple[str, ...]) -> None:
     """In one sentence each."""
     assert sentences(overview, NOW) == said
-    assert overview.is_down is said[0].startswith("No ")
+    assert overview.is_down is said[0].startswith(("No ", "50 runs stopped"))
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -13,7 +11,6 @@ from urllib.parse import urlencode
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol._engine.runs.deadlocks import describe_cycle
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter
 from osprotocol.protocol.failures import Failure, Failures
@@ -73,35 +70,22 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     ended = sum(one.completed + one.failed + one.cancelled for one in histogram.columns)
     failed = sum(one.failed for one in histogram.columns)
     statistics = await here.client.statistics()
-    queues = await here.engine.queues()
-    reads = here.client.workers(), here.engine.schedules(), eligibility.oldest(here, None)
-    workers, schedules, (asked, asked_more) = await asyncio.gather(*reads)
-    living = [worker for worker in workers if worker.status == "alive"]
+    incidents, queues, workers = await here.scoped.incidents()
+    asked, asked_more = await eligibility.oldest(here, None)
     mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
-    deadlocks = [
-        cycle for cycle in await here.services.diagnostics.deadlocks() if all(who.sees(one.workflow) for one in cycle)
-    ]
-    unserved, orphans = [one for one in queues if one.unserved and not one.pauses], Counter[str]()
-    for lane in unserved:
-        orphans[lane.workflow] += lane.unserved
     overview = Overview(
-        workers=len(living),
-        orphans=orphans,
-        queue_by_orphan={one.workflow: one.queue for one in unserved if one.is_queue_unserved},
+        workers=workers,
+        incidents=incidents,
         queues=queues,
-        unhealthy=[worker for worker in living if worker.problem is not None],
-        deadlocks=len(deadlocks),
         period=period.words,
         ended=ended,
         failed=failed,
         same_cause=failures.items[0].runs if failures.items else 0,
-        stopped=sum(one.stopped.runs for one in queues if one.stopped),
         open_requests=len(asked),
         has_more_requests=asked_more,
         mine=len(mine),
         oldest=min((one.opened_at for one in asked), default=None),
         working=statistics.runs.get(RunStatus.IN_PROGRESS, 0),
-        schedules=[one for one in schedules if one.warning is not None],
     )
     may_steer = who.may(Permission.STEER)
     examples = [run for one in failures.items[:_REASONS] if may_steer and one.runs > 1 for run in one.run_ids]
@@ -116,7 +100,6 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         choice=choice,
         choices=[(one, PERIODS[one].words) for one in _CHOICES],
         picture=chart(columns_of(histogram, _address)),
-        deadlocks=[(cycle, describe_cycle(cycle)) for cycle in deadlocks[:_REASONS]],
         reasons=reasons,
         other_reasons=len(failures.items) - len(reasons),
         asked=sorted(asked, key=eligibility.urgency)[:_REQUESTS],

@@ -109,7 +109,7 @@ async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -
         bounds = {"endedAfter": written(start), "endedBefore": written(end), "continued": "too", "children": "too"}
         return f"/runs?{urlencode({'workflow': name, 'status': status, **bounds})}"
 
-    queues = [one for one in await here.engine.queues() if one.workflow == name]
+    incidents, queues, _ = await here.scoped.incidents(name)
     is_elsewhere = queues and all(info.name != name for info in here.client.workflows())
     info = None if is_elsewhere else find_workflow(here, name)
     return await render(
@@ -118,6 +118,7 @@ async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -
         named=name,
         workflow=info,
         queues=queues,
+        incidents=incidents,
         trends=trends_of(await here.services.diagnostics.history(name), now(http), url_for),
         runs=(await here.engine.list_runs(Filter(workflow=name), _RECENT, None)).items,
         counts=(await _counts(here)).get(name),

@@ -1,0 +1,1 @@
+"""Incidents: accepted work, deliveries and notifications that are not happening."""

@@ -1,0 +1,313 @@
+"""`find_incidents`: the only code that decides what an incident is. Pure.
+
+``docs/on-call.md`` lists each kind, and why other things are none.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Final, TypeVar, get_args
+from urllib.parse import quote
+
+from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._engine.runs.deadlocks import describe_cycle
+from osprotocol._foundation.clock import US_PER_MS, to_datetime
+from osprotocol._services.incidents.incident import LASTING, Incident, Kind, Severity
+from osprotocol._services.incidents.silences import Silence
+from osprotocol._services.incidents.survey import Survey
+from osprotocol._services.notifications.recipients import PUSH
+from osprotocol._store.tallies import Counted, merged
+from osprotocol._text.format import count, duration, listed
+from osprotocol._text.status import failed_try, next_try, with_reason, without_hidden_child
+from osprotocol.protocol._queues import QueueHealth, pauses_in
+
+T = TypeVar("T")
+
+_TOO_LONG_MS: Final = 900_000
+_FORGOTTEN_PAUSE_MS: Final = 7_200_000
+_MAX_DELIVERY_LAG: Final = timedelta(minutes=1)
+_HANG_FACTOR: Final = 3
+_HANG_WITHOUT_HISTORY: Final = timedelta(hours=1)
+_NAMED: Final = 5
+_COUNTED: Final[dict[Counted, tuple[str, str, int | None]]] = {
+    "failed": ("{runs} of {name} failed", "see 'osp failures', and the workers' logs for deleted runs", 1),
+    "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=; then retry them", 3),
+    "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout; then retry them", 3),
+    "callback": ("{callbacks} of {name} failed", "see the workers' logs; a callback is not called again", 1),
+    "refused": ("Receiver {name} refused {deliveries}", "correct that, then resend them from the service", 3),
+    "skipped": ("Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", None),
+}
+"""The summary, the remedy, and the count from which it is a warning."""
+_CAUSES: Final[dict[Kind, tuple[Kind, ...]]] = {
+    "backlog": ("worker", "jammed", "hung"),
+    "limited": ("deadlock", "jammed", "hung"),
+    "schedule": ("no-worker", "worker", "deadlock", "jammed", "hung", "retrying", "stopped"),
+}
+
+
+def find_incidents(
+    survey: Survey, workflows: Collection[str] | None = None, *, is_admin: bool = True
+) -> list[Incident]:
+    """Return the incidents that someone may see who is limited to `workflows`, the most urgent first."""
+    survey = survey.limited_to(workflows)
+    rules = _without_worker, _blocked, _hung, _of_lanes, _paused, _of_schedules, _counted, _unanswerable
+    found = [one for rule in rules for one in rule(survey)]
+    if workflows is not None:
+        found = [replace(one, detail=without_hidden_child(one.detail, workflows.__contains__)) for one in found]
+    for one in (*_of_webhooks(survey), *_of_notifications(survey)):
+        found.append(one if is_admin else replace(one, detail="", remedy="ask an administrator", path="today"))
+    found.sort(key=lambda one: (get_args(Severity).index(one.severity), -one.count, one.key))
+    by_cause = _grouped(found, lambda one: next((cause.key for cause in found if _explains(cause, one, survey)), ""))
+    return [replace(one, effects=tuple(by_cause[one.key])) for one in by_cause[""]]
+
+
+def _explains(cause: Incident, effect: Incident, survey: Survey) -> bool:
+    if cause.kind not in _CAUSES.get(effect.kind, ()) or cause.severity == "info":
+        return False
+    if effect.kind == "schedule":
+        is_overdue, is_skipping = effect.since is not None, not effect.fails_doctor
+        if not (is_overdue if cause.kind == "worker" else is_skipping or (is_overdue and cause.kind == "no-worker")):
+            return False
+    if effect.kind == "backlog" and cause.kind != "worker":  # they hold most of the slots of its queue
+        beside = [one for one in survey.queues if one.queue == effect.lanes[0].queue]
+        return any(one.workflow in cause.workflows for one in beside) and (
+            2 * cause.count >= sum(one.executing for one in beside)
+        )
+    return not set(cause.workflows).isdisjoint(effect.workflows)
+
+
+def _grouped(items: Iterable[T], key: Callable[[T], str]) -> defaultdict[str, list[T]]:
+    groups = defaultdict[str, list[T]](list)
+    for one in items:
+        groups[key(one)].append(one)
+    return groups
+
+
+def _warning_if(is_serious: object) -> Severity:
+    return "warning" if is_serious else "info"
+
+
+def _before(survey: Survey, milliseconds: int) -> datetime:
+    return survey.at - timedelta(milliseconds=milliseconds)
+
+
+def _waiting_runs(*workflows: str) -> str:
+    only = f"&workflow={quote(workflows[0])}" if len(workflows) == 1 else ""
+    return f"runs?status=pending&status=in-progress&children=too{only}"
+
+
+# ---------------------------------------------------------------------------- workers
+
+
+def _lacks_worker(lane: QueueHealth, survey: Survey) -> bool:
+    """`unserved` leaves out due ticks, the due timers of awaiting runs, and the runs that a dead worker holds."""
+    if lane.unserved or lane.workers or survey.workers is None:
+        return lane.unserved > 0
+    return not any(
+        lane.workflow in (*one.workflows, *one.child_workflows) and (lane.queue in one.queues or lane.executing)
+        for one in survey.workers
+    )
+
+
+def _ready_runs(lane: QueueHealth, survey: Survey) -> int:
+    ticks = sum(one.workflow == lane.workflow and one.overdue_since is not None for one in survey.schedules)
+    return max(0, lane.ready - ticks)
+
+
+def _without_worker(survey: Survey) -> Iterator[Incident]:
+    def subject_of(lane: QueueHealth) -> str:
+        is_empty = survey.workers is not None and lane.queue not in survey.served_queues
+        return f"queue {lane.queue}" if lane.is_queue_unserved or is_empty else f"workflow {lane.workflow}"
+
+    waiting = (one for one in survey.queues if not one.pauses and (one.unserved or _ready_runs(one, survey)))
+    for subject, lanes in _grouped((one for one in waiting if _lacks_worker(one, survey)), subject_of).items():
+        names, queue = tuple(dict.fromkeys(one.workflow for one in lanes)), lanes[0].queue
+        runs = sum(max(one.unserved, _ready_runs(one, survey)) for one in lanes)
+        is_due, verb = any(one.ready for one in lanes), "serves" if subject.startswith("queue ") else "has"
+        yield Incident(
+            "no-worker", subject, runs, _before(survey, max(one.oldest_wait_ms for one in lanes)) if is_due else None,
+            "critical" if is_due else "info",  # workers may scale to zero while runs sleep
+            f"No running worker {verb} {subject}, so {count(runs, 'run')} cannot continue",
+            f"start one with 'osp worker TARGET{'' if queue == DEFAULT_QUEUE else f' --queue {queue}'}'",
+            _waiting_runs(*names), f"this affects {listed(names, _NAMED)}" if verb == "serves" else "", names,
+            fails_doctor=any(one.has_backlog and one.oldest_wait_ms > _TOO_LONG_MS for one in lanes),
+        )  # fmt: skip
+
+
+def _blocked(survey: Survey) -> Iterator[Incident]:
+    for one in survey.workers or ():
+        if one.problem is not None:
+            problem, _, remedy = one.problem.rpartition(". ")
+            yield Incident(
+                "worker", one.id, 1, one.blocked_since, "critical", f"Worker {one.name} is blocked", remedy.lower(),
+                "settings#workers", f"{one.id} {problem}", (*one.workflows, *one.child_workflows), fails_doctor=True,
+            )  # fmt: skip
+    for limit, cycles in _grouped(survey.deadlocks, lambda cycle: min(one.limit for one in cycle)).items():
+        detail, _, remedy = describe_cycle(cycles[0]).rpartition("; ")
+        yield Incident(
+            "deadlock", limit, sum(map(len, cycles)), None, "critical",
+            f"Runs wait for each other's places in {count(len(cycles), 'deadlock')}", remedy,
+            f"runs/{cycles[0][0].run_id}", detail, tuple({one.workflow for cycle in cycles for one in cycle}),
+        )  # fmt: skip
+    if survey.jams:
+        (first, reason), names = survey.jams[0], tuple(sorted({run.workflow for run, _ in survey.jams}))
+        detail, _, remedy = reason.partition("; ")
+        yield Incident(
+            "jammed", "workers", len(survey.jams), None, "critical", f"Runs of {listed(names)} block each other",
+            remedy, f"runs/{first.id}", detail, names,
+        )  # fmt: skip
+
+
+def _hung(survey: Survey) -> Iterator[Incident]:
+    def has_lasted(one: Silence, unless_known: timedelta, at_least: timedelta = timedelta()) -> bool:
+        limit = unless_known if one.usual_us is None else timedelta(microseconds=_HANG_FACTOR * one.usual_us)
+        return survey.at - to_datetime(one.since) >= max(limit, at_least)
+
+    slow = (one for one in survey.silences if has_lasted(one, LASTING))
+    for name, runs in _grouped(slow, lambda one: one.workflow).items():
+        oldest = min(runs, key=lambda one: one.since)
+        since, step = to_datetime(oldest.since), "it" if oldest.step in ("", name) else f"step {oldest.step}"
+        usual = "has never completed" if oldest.usual_us is None else f"takes {duration(oldest.usual_us / US_PER_MS)}"
+        yield Incident(
+            "hung", name, len(runs), since,
+            _warning_if(any(has_lasted(one, _HANG_WITHOUT_HISTORY, LASTING) for one in runs)),
+            f"{count(len(runs), 'run')} of {name} may be hung, with no progress for {duration(survey.at - since)}",
+            "cancel and retry them, and set a timeout; let a slow step report its progress", f"runs/{oldest.run_id}",
+            f"the oldest is run {oldest.run_id}; in other runs, {step} {usual}", (name,),
+        )  # fmt: skip
+
+
+# ------------------------------------------------------------------------------- runs
+
+
+def _of_lanes(survey: Survey) -> Iterator[Incident]:
+    for lane in survey.queues:
+        yield from (replace(one, workflows=(lane.workflow,), lanes=(lane,)) for one in _of_lane(lane, survey))
+
+
+def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
+    name = lane.workflow if lane.queue == DEFAULT_QUEUE else f"{lane.workflow} in queue {lane.queue}"
+    is_served = not _lacks_worker(lane, survey)
+    if lane.has_backlog and (is_served or lane.workers) and _ready_runs(lane, survey):
+        is_long = lane.oldest_wait_ms > _TOO_LONG_MS
+        yield Incident(
+            "backlog", name, lane.ready, _before(survey, lane.oldest_wait_ms), _warning_if(is_long),
+            f"{name}: {count(lane.ready, 'run')} ready, the oldest for {duration(lane.oldest_wait_ms)}",
+            "add workers", _waiting_runs(lane.workflow), fails_doctor=is_long,
+        )  # fmt: skip
+    if lane.has_limit_backlog:
+        yield Incident(
+            "limited", name, lane.limited, _before(survey, lane.oldest_limited_ms),
+            _warning_if(lane.oldest_limited_ms > _TOO_LONG_MS and not lane.completed_last_hour),
+            f"{name}: {lane.limited:,} runs wait behind a limit, the oldest for {duration(lane.oldest_limited_ms)}",
+            "check the runs that hold its slots, or raise the limit", _waiting_runs(lane.workflow),
+        )  # fmt: skip
+    if retries := lane.retrying:
+        upcoming = f"{next_try(retries.next_at - survey.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"
+        yield Incident(
+            "retrying", name, retries.runs, retries.since,
+            _warning_if(timedelta(milliseconds=retries.longest_ms) >= LASTING and not lane.pauses),
+            f"{name}: {count(retries.runs, 'run')} retrying for {duration(survey.at - retries.since)}",
+            "no try while it is paused" if lane.pauses else upcoming,
+            f"runs?retrying=yes&workflow={quote(lane.workflow)}", failed_try(retries.last),
+            fails_doctor=retries.longest_ms > _TOO_LONG_MS,
+        )  # fmt: skip
+    if stopped := lane.stopped:
+        yield Incident(
+            "stopped", name, stopped.runs, stopped.since, "critical",
+            f"{name}: {count(stopped.runs, 'run')} stopped for {duration(survey.at - stopped.since)}",
+            "see 'osp inbox'", f"runs/{stopped.run_id}", f"run {stopped.run_id}: {stopped.reason}",
+        )  # fmt: skip
+
+
+def _paused(survey: Survey) -> Iterator[Incident]:
+    for pause in pauses_in(survey.queues):
+        lanes, subject = tuple(one for one in survey.queues if pause in one.pauses), f"{pause.kind} {pause.name}"
+        is_forgotten = any(max(one.oldest_wait_ms, one.oldest_limited_ms) > _FORGOTTEN_PAUSE_MS for one in lanes)
+        yield Incident(
+            "paused", subject, sum(one.ready + one.limited for one in lanes), pause.paused_at,
+            _warning_if(pause.warnings or is_forgotten), f"The {subject} is paused",
+            f"resume it with 'osp {pause.kind} resume {pause.name}'",
+            "workflows" + (f"/{quote(pause.name)}" if pause.kind == "workflow" else ""),
+            "; ".join((with_reason(f"paused by {pause.paused_by}", pause.reason), *pause.warnings)),
+            lanes=lanes, fails_doctor=bool(pause.warnings),
+        )  # fmt: skip
+
+
+def _of_schedules(survey: Survey) -> Iterator[Incident]:
+    for one in survey.schedules:
+        if one.warning is not None:
+            state, _, detail = (one.problem or f"keeps skipping its runs: it {one.warning}").partition(": ")
+            yield Incident(
+                "schedule", one.name, max(1, one.skipped_in_a_row), one.overdue_since, "warning",
+                f"Schedule {one.name} {state}", f"see 'osp schedule show {one.name}'", f"schedules/{quote(one.name)}",
+                detail, (one.workflow,), fails_doctor=not one.is_blocked,
+            )  # fmt: skip
+
+
+def _counted(survey: Survey) -> Iterator[Incident]:
+    stored = {(one.kind, one.subject): one.times for one in survey.losses}
+    for one in merged([*survey.losses, *(one for one in survey.tallies if one.kind in _COUNTED)]):
+        (summary, remedy, enough), workflow = _COUNTED[one.kind], survey.workflow_of(one)
+        nouns = {"runs": "run", "callbacks": "callback", "deliveries": "delivery"}
+        words = {plural: count(one.times, noun, plural) for plural, noun in nouns.items()}
+        deleted = one.times - stored.get((one.kind, one.subject), 0) if "{runs}" in summary else 0
+        gone = f"{count(deleted, 'run is', 'runs are')} already deleted" if deleted else ""
+        yield Incident(
+            one.kind, one.subject, one.times, to_datetime(one.first_at), _warning_if(enough and one.times >= enough),
+            summary.format(name=one.subject, **words), remedy,
+            "today" if workflow is None else f"runs?workflow={quote(workflow)}",
+            "; ".join(filter(None, (one.reason, gone))), deleted=deleted,
+        )  # fmt: skip
+
+
+def _unanswerable(survey: Survey) -> Iterator[Incident]:
+    for name, own in _grouped(survey.shortages, lambda one: one.workflow).items():
+        own.sort(key=lambda one: (one.problem.kind != "quorum", one.since))
+        requests, is_certain = sum(one.requests for one in own), own[0].problem.kind == "quorum"
+        yield Incident(
+            "unanswerable", name, requests, to_datetime(own[0].since), _warning_if(is_certain),
+            f"Too few users can answer {count(requests, 'request')} of {name}",
+            "add approvers, or use 'osp reassign OLD NEW'", f"requests/{own[0].request_id}",
+            "; ".join(f"{one.request_id}: {one.problem.text}" for one in own[:_NAMED]), fails_doctor=is_certain,
+        )  # fmt: skip
+
+
+# ------------------------------------------------------------------------- deliveries
+
+
+def _of_webhooks(survey: Survey) -> Iterator[Incident]:
+    for one in survey.webhooks:
+        is_late = one.oldest_at is not None and survey.at - one.oldest_at > _MAX_DELIVERY_LAG
+        given_up, fails = [delivery for delivery in one.failed if delivery.next_at is None], True
+        if one.off_at is not None:
+            state, detail, remedy = "is off", one.off_reason or "", f"switch it on with 'osp webhook on {one.name}'"
+        elif one.failed and (one.failing_since is not None or (is_late and len(one.failed) > len(given_up))):
+            state, detail, remedy = "is failing", one.failed[0].problem, "check its endpoint; it is tried again"
+        elif is_late:
+            state, detail, remedy = "is behind", "", "start 'osp serve', which sends the messages"
+        elif given_up:
+            state, detail, fails = "has missed messages", given_up[0].problem, False
+            remedy = f"resend them with 'osp webhook replay {one.name} --since …'"
+        else:
+            continue
+        waiting = f", and messages have waited for {duration(survey.at - one.oldest_at)}" if one.oldest_at else ""
+        yield Incident(
+            "webhook", one.name, one.waiting or len(given_up), one.oldest_at, _warning_if(fails and one.oldest_at),
+            f"Webhook {one.name} {state}{waiting}", remedy, "settings/webhooks", detail, fails_doctor=fails,
+        )  # fmt: skip
+
+
+def _of_notifications(survey: Survey) -> Iterator[Incident]:
+    for channel, own in _grouped(survey.undelivered, lambda one: one.channel).items():
+        failing = [one for one in own if one.problem is not None]
+        yield Incident(
+            "notification", channel, len(own), to_datetime(min(one.since for one in own)), "warning",
+            f"Notifications by {channel} do not reach {count(len(own), 'address', 'addresses')}",
+            f"'osp reach {failing[0].owner} --test' tries again" if failing else "start 'osp serve' with this channel",
+            "settings", "; ".join(f"{one.owner} by {channel}: {one.problem}" for one in failing[:_NAMED]),
+            fails_doctor=bool(failing) and channel != PUSH,
+        )  # fmt: skip
