@@ -70,9 +70,9 @@ class SharedClient(VirtualClient):
         return engine
 
 
-def connect_shared(url: str, *, worker: bool = True) -> SharedClient:
+def connect_shared(url: str, *, worker: bool = True, **options) -> SharedClient:
     """As `testing.connect`, with a clock that only the test moves."""
-    made = connect(clock=SharedClock(), worker=worker)
+    made = connect(clock=SharedClock(), worker=worker, **options)
     client = SharedClient(clock=made.clock, people=made.people, ids=made.ids, path=Path(), settings=made._settings)
     client.url = url
     return client

@@ -11,6 +11,7 @@ from osprotocol._postgres.reader import PostgresReader
 from tests.postgres.harness import connect_shared, new_schema
 from tests.server.incidents import FACTS, check_pages_do_not_read_history
 from tests.server.security.world import world
+from tests.services.incidents import facts
 
 IS_LONG = "OSP_TEST_BUDGET_S" in os.environ
 """Only in `make test-long`: the PostgreSQL set includes its long tests."""
@@ -20,6 +21,12 @@ IS_LONG = "OSP_TEST_BUDGET_S" in os.environ
 async def test_on_postgres(server, fact):
     async with world(given=connect_shared(f"{server.url}?schema={new_schema()}")) as made:
         await fact(made)
+
+
+@pytest.mark.parametrize("fact", facts.FACTS)
+async def test_the_list_of_incidents(server, fact):
+    async with facts.on_call(connect_shared(f"{server.url}?schema={new_schema()}", queues="default")) as it:
+        await fact(it)
 
 
 def rows_read(plan):

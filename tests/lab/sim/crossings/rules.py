@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._engine.views.stream import StreamReader
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event
+from osprotocol._services.incidents.rules import find_incidents
+from osprotocol._services.incidents.survey import read_survey
 from osprotocol._sqlite.reader import SqliteReader
 from osprotocol.protocol._stream import StreamItem
 from tests.lab.sim.account import NOTICED_US
@@ -287,3 +289,15 @@ def remaining_parts(ledger: Ledger) -> Iterator[str]:
                     yield f"a reader of run {state.id} keeps parts of step {position} after its failure, event {number}"
                 elif own:
                     ledger.world.mark("the parts of a failed try were discarded")
+
+
+def miscounted_failures(ledger: Ledger) -> Iterator[str]:
+    """The incidents count each failed run that nobody has retried, once, even after `keep` or a prune."""
+    [(now,)] = ledger.world.rows("SELECT coalesce(max(at), 0) FROM journal")
+    survey = read_survey(SqliteReader(Path("simulated"), ledger.world.reader), now, lambda worker: True)
+    counted = sum(one.count for one in find_incidents(survey) if one.kind == "failed")
+    runs = ledger.books.runs.values()
+    failed = {run.id for run in runs if run.status == "failed" and run.parent is None}
+    left_alone = failed - {run.source.id for run in runs if run.source}
+    if not len(left_alone) <= counted <= len(failed):
+        yield f"the incidents count {counted} failed runs, but {len(failed)} failed, {len(left_alone)} without a retry"

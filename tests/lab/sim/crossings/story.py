@@ -281,6 +281,8 @@ class Crossing:
             ledger.report(*rules.remaining_parts(ledger))
         if not world.problems and self._draw.features & {"task.keep", "workflow.keep"}:
             self._outlast_keep()
+        if not world.problems and "client.delete" not in self._draw.features:  # that dismisses a failure
+            ledger.report(*rules.miscounted_failures(ledger))
         if world.problems:
             raise Violation("; ".join(world.problems[:5]))
 
