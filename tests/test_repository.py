@@ -253,6 +253,22 @@ def test_every_constraint_is_an_exact_version() -> None:
     assert not loose
 
 
+def test_the_console_builds_every_address_with_url() -> None:
+    """An address written from the root breaks a console that is served under a path."""
+    from_root = {
+        ".html": r"""(href|src|action)=["'](?!["'#]|\{\{ (url|static_url|link)\()""",
+        ".js": r"""(?<!\burl\()["'`]/[\w$]|(fetch\(|assign\(|location\S* = )["'`]/""",
+        ".css": r"""(url\(|@import )["']?/""",
+    }
+    assert not [
+        f"{path.name}:{number}"
+        for suffix, pattern in from_root.items()
+        for path in (SRC / "server" / "console").rglob(f"*{suffix}")
+        for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1)
+        if re.search(pattern, line)
+    ]
+
+
 def test_the_rules_see_through_aliases() -> None:
     code = """
 import asyncio, random, time as t

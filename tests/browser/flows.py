@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, Field, TypeAdapter
 
-from osprotocol import ApprovalConfig, Context, Retry, TerminalError, current_step, step, workflow
+from osprotocol import ApprovalConfig, Context, File, Retry, TerminalError, current_step, step, workflow
 
 BIG = 9007199254740993
 """Two to the 53rd, plus one: the first whole number that a browser's own numbers cannot hold."""
@@ -31,6 +31,12 @@ async def ask(ctx: Context, ask: Ask) -> str:
     config = ApprovalConfig(approvers=ask.approvers, required_approvals=ask.approvals, timeout_ms=ask.timeout_ms)
     approval = await ctx.wait_for_approval(ask.question, config=config, payload=ask.payload)
     return f"{approval.outcome} by {approval.approved_by}: {approval.reason}"
+
+
+@workflow
+async def ask_about_file(ctx: Context) -> bool:
+    """Ask about a file, and about text that looks like a link."""
+    return (await ctx.wait_for_approval('Keep href="/runs"?', payload={"notes": File(b"notes", "notes.txt")})).approved
 
 
 class Order(BaseModel):

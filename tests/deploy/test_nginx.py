@@ -26,6 +26,8 @@ http {{
     include {folder}/osp.conf;
 }}
 """
+MOUNTS = [("/ops", False), ("/tools/ops", True)]
+"""A prefix, and whether nginx strips it."""
 
 
 class Site(NamedTuple):
@@ -53,10 +55,10 @@ async def measure(ctx: Context, text: str) -> int:
 
 
 @asynccontextmanager
-async def site(folder, keys):
+async def site(folder, keys, prefix="", strips=False):
     """The file as it is, but for its name, ports and paths."""
     nginx, port = program("nginx", "nginx-light"), free_port()
-    url = f"https://localhost:{port}"
+    url = f"https://localhost:{port}{prefix}"
     async with connect(folder / "runs.db") as client, Served(client, public_url=url) as served:
         text = (DEPLOY / "nginx.conf").read_text()
         for old, new in {
@@ -64,7 +66,8 @@ async def site(folder, keys):
             "runs.example.org": "localhost",
             "/etc/ssl": str(keys),
             "/var/log/nginx": str(folder),
-            "127.0.0.1:8321": f"127.0.0.1:{served.port}",
+            "127.0.0.1:8321": f"127.0.0.1:{served.port}{'/' if strips else ''}",
+            "location / ": f"location {prefix}/ ",
         }.items():
             assert old in text
             text = text.replace(old, new)
@@ -150,3 +153,16 @@ async def test_the_audit_log_has_the_real_address_of_a_client(tmp_path, keys):
         http.headers["X-Forwarded-For"] = "192.0.2.9"
         await submit(http, await http.get("/sign-in"), name="ann", password="an outdated password")
         assert "127.0.0.2" in str(await it.served.services.audit_log.entries(limit=1))
+
+
+@pytest.mark.parametrize(("prefix", "strips"), MOUNTS)
+async def test_a_client_follows_a_run_under_a_prefix(tmp_path, keys, monkeypatch, prefix, strips):
+    monkeypatch.setenv("SSL_CERT_FILE", str(keys / "runs.pem"))
+    async with (
+        site(tmp_path, keys, prefix, strips) as it,
+        connect(str(it.http.base_url), token=(await it.served.token_of("ann")).secret) as remote,
+    ):
+        run = await remote.create_run(measure, "x" * 3_000_000).start()
+        await asked(run)
+        await run.approve()
+        assert await run.result == 3_000_000

@@ -35,6 +35,12 @@ def test_a_person_is_added_listed_changed_and_disabled(osp: Osp) -> None:
     assert {(one["by"], one["via"]) for one in records} == {(operating_system_user(), "local")}
 
 
+def test_the_address_of_a_link_may_have_a_path(osp: Osp) -> None:
+    osp("user", "add", "ann")
+    link = osp("user", "link", "ann", "--address", "https://example.com/tools/ops/", "--json").json["link"]
+    assert link.startswith("https://example.com/tools/ops/sign-in?code=")
+
+
 def test_a_link_signs_a_person_in_once(osp: Osp) -> None:
     """It leads to the address that the person's browser uses, and is good for that person."""
     osp("user", "add", "ann")

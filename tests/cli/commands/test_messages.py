@@ -1,10 +1,14 @@
 """Messages to runs, and receivers of webhooks, from the terminal."""
 
+import asyncio
 import io
+from pathlib import Path
 
 import pytest
 
+from osprotocol._store.callback_urls import ADDRESS
 from tests.cli.conftest import Osp
+from tests.services.opening import open_services
 
 
 def start(osp: Osp, number: str) -> str:
@@ -63,6 +67,19 @@ def add(osp: Osp, monkeypatch: pytest.MonkeyPatch, secret: str, *words: str) -> 
     monkeypatch.setattr("sys.stdin", io.StringIO(secret))
     said = osp("receiver", "add", *words)
     return said.code, said.out, said.err
+
+
+def test_the_path_of_a_receiver_has_the_prefix_of_the_server(osp: Osp, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def serve_once() -> None:
+        services = await open_services(Path(".osp", "runs.db"))
+        await services.settings.set(ADDRESS, "https://example.com/ops")
+        await services.engine.close()
+
+    words = ("secret", "pay", "--scheme", "stripe", "--key", "id")
+    assert add(osp, monkeypatch, *words)[1].startswith("/webhooks/pay ")
+    asyncio.run(serve_once())
+    assert add(osp, monkeypatch, *words)[1].startswith("/ops/webhooks/pay ")
+    assert " /ops/webhooks/pay " in osp("receiver", "list").out
 
 
 def test_a_receiver_is_added_listed_and_removed(osp: Osp, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -80,7 +80,7 @@ async def test_loopback_needs_nobody(host: str) -> None:
         ServerSettings(public_url="https://runs.example.org:http"),
         ServerSettings(public_url="https://"),
         ServerSettings(public_url="https://user:password@runs.example.org"),
-        ServerSettings(public_url="https://runs.example.org/console"),
+        ServerSettings(public_url="https://runs.example.org/runs"),
         ServerSettings(public_url="https://runs.example.org?x"),
     ],
     ids=repr,

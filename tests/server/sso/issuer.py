@@ -22,7 +22,6 @@ from osprotocol.server.settings import ProviderSettings, ServerSettings
 from tests.server.security.world import BASE, World, world
 
 CLIENT, SECRET = "osp", "a+secret/with:signs"
-BACK = f"{BASE}/sign-in/sso/back"
 
 
 def text(data: bytes) -> str:
@@ -49,6 +48,7 @@ class Issuer:
 
     it: World
     url: str = ""
+    back: str = ""
     key: ECKey = field(default_factory=new_key)
     about: dict[str, Any] = field(default_factory=dict)
     person: dict[str, Any] = field(default_factory=dict)
@@ -67,7 +67,7 @@ class Issuer:
         """What the person's browser comes back with after signing in at `way`."""
         query = dict(parse_qsl(urlsplit(way).query))
         assert way.startswith(f"{self.url}/authorize?")
-        assert query["redirect_uri"] == BACK
+        assert query["redirect_uri"] == self.back
         assert query["response_type"] == "code"
         code = f"code{len(self.codes)}"
         self.codes[code] = query
@@ -92,7 +92,7 @@ class Issuer:
         if given != (CLIENT, SECRET):
             return 401, {"error": "invalid_client"}
         verified = text(hashlib.sha256(form["code_verifier"].encode()).digest())
-        if query is None or query["code_challenge"] != verified or form["redirect_uri"] != BACK:
+        if query is None or query["code_challenge"] != verified or form["redirect_uri"] != self.back:
             return 400, {"error": "invalid_grant", "error_description": "the code is\nnot valid"}
         now = self.it.client.clock.now() // US_PER_S
         claims = {"iss": self.url, "aud": CLIENT, "iat": now, "exp": now + 300, "nonce": query["nonce"], **self.person}
@@ -148,14 +148,15 @@ class Sso:
 
 
 @asynccontextmanager
-async def sso(*rules: tuple[str, str | None], **more: Any) -> AsyncIterator[Sso]:
+async def sso(*rules: tuple[str, str | None], prefix: str = "", **more: Any) -> AsyncIterator[Sso]:
     """A server, and a provider at which Ann can sign in."""
     issuer = Issuer(it=None)  # type: ignore[arg-type]
     issuer.listening = await asyncio.start_server(issuer.serve, "127.0.0.1", 0)
     issuer.url = f"http://127.0.0.1:{issuer.listening.sockets[0].getsockname()[1]}"
+    issuer.back = f"{BASE}{prefix}/sign-in/sso/back"
     issuer.person = {"sub": "a1", "email": "ann@example.org", "email_verified": True, "groups": ["finance", "dev"]}
     provider = ProviderSettings(issuer.url, CLIENT, SECRET)
-    settings = ServerSettings(public_url=BASE, provider=provider, group_roles=rules, **more)
+    settings = ServerSettings(public_url=BASE + prefix, provider=provider, group_roles=rules, **more)
     async with issuer.listening, world(settings) as it, it.http() as browser:
         issuer.it = it
         yield Sso(it, issuer, browser)

@@ -36,6 +36,15 @@ async def test_a_new_person_is_added_with_the_roles_of_the_groups() -> None:
         assert (await it.it.actions())[-2:] == ["user.add", "session.open"]
 
 
+async def test_a_sign_in_stays_under_the_prefix() -> None:
+    """The provider accepts only the redirect URI with the prefix."""
+    async with sso(APPROVERS, prefix="/ops") as it:
+        assert 'href="http://127.0.0.1:8321/ops/sign-in/sso?' in (await it.browser.get("/ops/sign-in")).text
+        onward = (await it.sign_in("/runs")).headers["refresh"].removeprefix("0; url=")
+        assert onward.startswith("/ops/sign-in?")
+        assert (await it.browser.get(onward)).headers["location"] == "/ops/runs"
+
+
 async def test_the_cookie_of_the_visit_is_for_nothing_else() -> None:
     """It comes along from other sites, unlike that of a session, and is gone afterwards."""
     async with sso(APPROVERS) as it:
