@@ -205,12 +205,12 @@ def write_page(details: Publication, text: str) -> str:
 
 @workflow
 async def publish_article(ctx: Context, article: Article) -> str:
-    """Read an article, ask how it shall appear, have it approved, write its page."""
+    """Read an article, ask how to publish it, have it approved, write its page."""
     text = await ctx.step(read_article, article.file)
     ctx.report_progress(1, 4, f"{text.words} words read")
     links = await ctx.step(check_links, article.file, text.text)
     ctx.report_progress(2, 4, f"{links} link{'' if links == 1 else 's'} checked")
-    details = await ctx.wait_for_input(f"How shall “{text.title}” appear?", Publication)
+    details = await ctx.wait_for_input(f"How should “{text.title}” be published?", Publication)
     ctx.report_progress(3, 4, "waiting for the editor")
     shown = {**details.model_dump(mode="json"), "words": text.words, "text": text.text}
     question = f"Publish “{details.title}” for {details.audience}?"

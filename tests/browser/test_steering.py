@@ -111,7 +111,7 @@ async def test_a_viewer_gets_no_buttons(desk: Desk) -> None:
     page = await desk.sign_in("vera", ("viewer",))
     for path in ("/runs", f"/runs/{execution.id}"):
         await page.goto(path)
-        await expect(page.get_by_role("main")).to_contain_text("waits")
+        await expect(page.locator("main .status:visible", has_text="awaiting")).to_be_visible()
         for name in ("Pause", "Cancel", "Retry", "Fork", "Approve", "Start"):
             await expect(page.get_by_role("main").get_by_role("button", name=re.compile(f"^{name}"))).to_have_count(0)
 

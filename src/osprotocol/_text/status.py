@@ -27,7 +27,7 @@ _ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed"
 
 
 def status_words(run: RunSnapshot) -> str:
-    """Return the status for a sentence or badge: ``failed``, ``cancelling``, ``paused``, ``waits for Maria``."""
+    """Return the status for a sentence or badge: ``failed``, ``cancelling``, ``paused``, ``waiting for Maria``."""
     if run.cancelling:
         return "cancelling"
     if run.status is not RunStatus.AWAITING:
@@ -36,8 +36,8 @@ def status_words(run: RunSnapshot) -> str:
         return "paused"
     names = sorted({name for wait in run.waiting_on if wait.kind in ("approval", "input") for name in wait.who})
     if not names:
-        return "waits"
-    return f"waits for {names[0] if len(names) == 1 else count(len(names), 'person', 'people')}"
+        return run.status.value
+    return f"waiting for {names[0] if len(names) == 1 else count(len(names), 'person', 'people')}"
 
 
 def state_text(run: RunSnapshot) -> str:

@@ -61,7 +61,7 @@ async def test_what_fits_nothing_says_so() -> None:
     """And shows the words as text."""
     async with world() as made:
         _, page = await opened(made, "viewer", "/find?q=%3Cb%3Enothing")
-        assert "Nothing fits these words." in page
+        assert "No results." in page
         assert "<b>nothing" not in page
 
 
@@ -77,4 +77,4 @@ async def test_a_search_that_takes_too_long_leads_to_the_list(monkeypatch: pytes
         monkeypatch.setattr("osprotocol.server.console.pages.find._SEARCH_S", 0.001)
         page = (await browser.get("/find?q=rare")).text
         assert "Search all runs, which takes a while" in text_of(page)
-        assert "Nothing fits" not in page
+        assert "No results" not in page

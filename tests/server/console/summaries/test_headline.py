@@ -142,10 +142,10 @@ def test_a_cancel_is_called_what_it_is_now() -> None:
     [
         (run("failed"), "failed"),
         (run("in-progress", cancelling=True), "cancelling"),
-        (run("awaiting"), "waits"),
+        (run("awaiting"), "awaiting"),
         (run("awaiting", waiting_on=(Waiting(kind="paused", since=NOW),)), "paused"),
-        (run("awaiting", waiting_on=(Waiting(kind="approval", since=NOW, who=("Maria",)),)), "waits for Maria"),
-        (run("awaiting", waiting_on=(Waiting(kind="input", since=NOW, who=("ann", "ben")),)), "waits for 2 people"),
+        (run("awaiting", waiting_on=(Waiting(kind="approval", since=NOW, who=("Maria",)),)), "waiting for Maria"),
+        (run("awaiting", waiting_on=(Waiting(kind="input", since=NOW, who=("ann", "ben")),)), "waiting for 2 people"),
     ],
 )
 def test_a_status_says_for_whom_a_run_waits(snapshot: RunSnapshot, words: str) -> None:
