@@ -62,7 +62,7 @@ _MODULES = (
 API_ROUTERS = tuple(module.router for module in _MODULES)
 _API_ROUTES = tuple(route for router in API_ROUTERS for route in router.routes)
 _OTHER_ROUTES = (*console.routes(), *mcp_mount.router.routes, *a2a.router.routes)
-FIRST_SEGMENTS = frozenset(cast("Route", route).path.split("/")[1] for route in (*_API_ROUTES, *_OTHER_ROUTES))
+_FIRST_SEGMENTS = frozenset(cast("Route", route).path.split("/")[1] for route in (*_API_ROUTES, *_OTHER_ROUTES))
 """What the paths of the routes begin with, such as ``api`` and ``runs``."""
 
 

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._http.address import is_loopback
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.app import FIRST_SEGMENTS
+from osprotocol.server.app import _FIRST_SEGMENTS
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.sso.company import check_company
@@ -145,7 +145,7 @@ def _check_prefix(prefix: str) -> None:
     if not _PREFIX.fullmatch(prefix):
         problem = "is not valid; use names of letters, digits and - _ . ~ between single slashes, such as /tools/ops"
         raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
-    if prefix and (first := prefix.split("/")[1]) in FIRST_SEGMENTS:
+    if prefix and (first := prefix.split("/")[1]) in _FIRST_SEGMENTS:
         problem = f"collides with the server's own /{first}; begin it with another name, such as /ops"
         raise InvalidOptionError("--public-url", f"the path {prefix[:80]!r} {problem}")
 

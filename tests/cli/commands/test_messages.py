@@ -79,7 +79,7 @@ def test_the_path_of_a_receiver_has_the_prefix_of_the_server(osp: Osp, monkeypat
     assert add(osp, monkeypatch, *words)[1].startswith("/webhooks/pay ")
     asyncio.run(serve_once())
     assert add(osp, monkeypatch, *words)[1].startswith("/ops/webhooks/pay ")
-    assert " /ops/webhooks/pay " in osp("receiver", "list").out
+    assert "/ops/webhooks/pay" in osp("receiver", "list").out.split()
 
 
 def test_a_receiver_is_added_listed_and_removed(osp: Osp, monkeypatch: pytest.MonkeyPatch) -> None:
