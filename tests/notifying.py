@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 from osprotocol import Context, testing, workflow
+from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.notifications.outbox import Digest
 from osprotocol._services.notifications.recipients import PUSH, Kind
@@ -45,7 +46,13 @@ class Office:
 
     def new_notifier(self, *, strict: bool = True) -> NotificationDispatcher:
         """One more server, or this one after a crash."""
-        return NotificationDispatcher(without_jitter(self.engine.database), self.tell, (*CHANNELS, PUSH), strict=strict)
+        return NotificationDispatcher(
+            without_jitter(self.engine.database),
+            self.tell,
+            (*CHANNELS, PUSH),
+            IncidentWatch(self.engine.database),
+            strict=strict,
+        )
 
     async def tell(self, news: Digest) -> str | None:
         """What a channel does."""

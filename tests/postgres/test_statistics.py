@@ -24,6 +24,7 @@ from osprotocol._postgres.migrations import prepare
 from osprotocol._postgres.queries import Queries
 from osprotocol._postgres.read_cache import ReadCache, only_reads
 from osprotocol._services.background import SendResult
+from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol.connect import connect_hooked
@@ -163,7 +164,9 @@ async def deployed(url: str) -> AsyncIterator[Client]:
         await services.addresses.set("ann", [Address(channel="chat")], by="ann")
         async with (
             WebhookSupervisor(services.database, post, "https://osp.example.org"),
-            NotificationDispatcher(services.database, send=notify, channels=CHANNELS, strict=True),
+            NotificationDispatcher(
+                services.database, send=notify, channels=CHANNELS, watch=IncidentWatch(services.database), strict=True
+            ),
         ):
             first = await client.start(asking)
             await is_notified.wait()

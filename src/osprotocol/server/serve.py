@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, cast
 import uvicorn
 
 from osprotocol._foundation.tasks import start_task
+from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol._store.callback_urls import ADDRESS, SECRET
@@ -172,7 +173,13 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         async with (
             WebhookSender(services.clock, app.state.metrics.tried, proxy=settings.outgoing_proxy) as sender,
             WebhookSupervisor(database, sender.send, address),
-            NotificationDispatcher(database, channels.notify, channels.names, strict=not settings.allow_self_approval),
+            NotificationDispatcher(
+                database,
+                channels.notify,
+                channels.names,
+                IncidentWatch(database),
+                strict=not settings.allow_self_approval,
+            ),
             voting_in_slack(app.state.shared, channels.message_sync, address),
         ):
             yield settings

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.apprise import AppriseSender
@@ -55,7 +56,9 @@ def test_what_approvers_changed_outlasts_the_question(posted: list[Any]) -> None
 async def test_a_service_is_left_alone_for_as_long_as_it_asks() -> None:
     async with office() as it, Receiving(429, "Retry-After: 600\r\n") as chat:
         channels = Channels([settings(f"json://127.0.0.1:{chat.port}", "chat")], it.services)
-        it.notifier = NotificationDispatcher(it.engine.database, channels.notify, ["chat"])
+        it.notifier = NotificationDispatcher(
+            it.engine.database, channels.notify, ["chat"], IncidentWatch(it.engine.database)
+        )
         await it.reach("ann", Address(channel="chat"))
         await it.ask("ann")
         await it.look()

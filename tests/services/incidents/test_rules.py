@@ -8,11 +8,11 @@ from typing import get_args
 import pytest
 
 from osprotocol._foundation.clock import from_datetime
+from osprotocol._services.incidents import episodes
 from osprotocol._services.incidents.incident import Kind
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.silences import Silence
 from osprotocol._services.incidents.survey import Survey
-from osprotocol._services.notifications import episodes
 from osprotocol.protocol._pauses import PauseInfo
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.events import WorkerInfo

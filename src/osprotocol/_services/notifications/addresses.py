@@ -11,7 +11,7 @@ from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.eligibility import GROUP, identity, is_group
 from osprotocol._services.accounts import slack
 from osprotocol._services.accounts.stored_addresses import EVERYBODY, is_person
-from osprotocol._services.notifications import episodes, outbox, run_results
+from osprotocol._services.notifications import outbox, problems, run_results
 from osprotocol._services.notifications.recipients import (
     CHANNELS_SETTING,
     PUSH,
@@ -163,7 +163,7 @@ def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence
         if destination_owner == owner and (pace.failures or destination_id not in stored_by_id):
             transaction.execute("delete_address", destination_id)  # a failing address is tried again at once
             if destination_id not in stored_by_id:
-                episodes.forget(transaction, destination_id)
+                problems.forget(transaction, destination_id)
     run_results.update_subscription(transaction)
     detail = {"owner": name, "channels": [one.channel for one in addresses]}
     transaction.audit("reach.set", acting.get(), None, detail, by=by)

@@ -12,9 +12,9 @@ from osprotocol._foundation.clock import US_PER_S
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._services.background import BackgroundService, RetryLaterError, SendResult
 from osprotocol._services.journal_cursor import Batch, JournalCursor
-from osprotocol._services.notifications import episodes, outbox, run_results
-from osprotocol._services.notifications.incident_watch import IncidentWatch
+from osprotocol._services.notifications import outbox, run_results
 from osprotocol._services.notifications.outbox import Digest, Notification, Pace, Settlement
+from osprotocol._services.notifications.problems import IncidentSource
 from osprotocol._services.notifications.recipients import Destination, OpenRequestRow, Recipients
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
@@ -77,16 +77,19 @@ class NotificationDispatcher(BackgroundService):
         database: has the requests and the outbox.
         send: sends a digest.
         channels: the names of this process's channels. Without any, the service does not start.
+        watch: finds incidents.
         strict: people cannot approve a run that they started, unless they are named or nobody else could.
     """
 
-    def __init__(self, database: Database, send: Send, channels: Collection[str], *, strict: bool = True) -> None:
+    def __init__(
+        self, database: Database, send: Send, channels: Collection[str], watch: IncidentSource, *, strict: bool = True
+    ) -> None:
         super().__init__(database, "notifications")
         self._send, self._strict = send, strict
         self._semaphore_by_channel = {name: asyncio.Semaphore(CHANNEL_CONCURRENCY) for name in channels}
         self._task_by_address: dict[str, asyncio.Task[None]] = {}
         self._failing_channels = set[str]()
-        self._watch = IncidentWatch(database)
+        self._watch = watch
         self._journal = JournalCursor()
         self._checkpoint: _Checkpoint | None = None
 
@@ -236,8 +239,7 @@ class NotificationDispatcher(BackgroundService):
                 abandoned = outbox.abandoned(settlements, claimed.pace, database.clock.now())
                 settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
             elif news:
-                change = partial(episodes.after_sending, news=news)
-                await database.commit(partial(episodes.update, address=destination.id, change=change))
+                await self._watch.record_sent(destination, news)
             await self._settle(destination.id, settlements)
             await database.commit(
                 partial(

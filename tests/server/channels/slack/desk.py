@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
+from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
@@ -38,7 +39,9 @@ class Desk:
         assert channels.message_sync is not None
         self.board: MessageSync = channels.message_sync
         self.clicks = InteractionHandler(self.board, it.app.state.shared, BASE)
-        self._notifier = NotificationDispatcher(without_jitter(it.services.database), channels.notify, channels.kinds)
+        self._notifier = NotificationDispatcher(
+            without_jitter(it.services.database), channels.notify, channels.kinds, IncidentWatch(it.services.database)
+        )
 
     async def reach(self, owner: str, *members: str) -> None:
         """Where somebody is notified in Slack."""

@@ -7,10 +7,10 @@ from functools import partial
 from typing import Final
 
 from osprotocol._foundation.clock import US_PER_S
+from osprotocol._services.incidents import episodes
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import take_survey
-from osprotocol._services.notifications import episodes
 from osprotocol._services.notifications.problems import Problem
 from osprotocol._services.notifications.recipients import Destination, Recipients
 from osprotocol._store.database import Database
@@ -60,3 +60,8 @@ class IncidentWatch:
         if incidents is None or not destination.wants_problems:
             return []
         return episodes.news_in(episodes.read_episodes(reader.query, destination.id), incidents, self._checked_at)
+
+    async def record_sent(self, destination: Destination, news: Sequence[Problem]) -> None:
+        """Record that a destination has been told."""
+        change = partial(episodes.after_sending, news=news)
+        await self._database.commit(partial(episodes.update, address=destination.id, change=change))

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S, from_datetime
 from osprotocol._services.incidents.incident import LASTING, Incident
-from osprotocol._services.notifications.problems import Problem
+from osprotocol._services.notifications.problems import Problem, episodes_setting, forget
 from osprotocol._services.settings import read_setting
 from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
@@ -84,7 +84,7 @@ def after_sending(known: Episodes, news: Sequence[Problem]) -> Episodes:
 
 def read_episodes(fetch: Query, address: str) -> Episodes:
     """Return the episodes of a destination."""
-    stored = decode_or(read_setting(fetch, _setting_of(address)) or "{}", dict, {})
+    stored = decode_or(read_setting(fetch, episodes_setting(address)) or "{}", dict, {})
     return {key: Episode._make(columns) for key, columns in stored.items()}
 
 
@@ -92,15 +92,8 @@ def update(transaction: Transaction, address: str, change: Callable[[Episodes], 
     """Change the episodes of a destination."""
     transaction.lock("episodes")
     if changed := change(read_episodes(transaction.rows, address)):
-        transaction.execute("put_setting", _setting_of(address), encode({key: [*one] for key, one in changed.items()}))
+        transaction.execute(
+            "put_setting", episodes_setting(address), encode({key: [*one] for key, one in changed.items()})
+        )
     else:
         forget(transaction, address)
-
-
-def forget(transaction: Transaction, address: str) -> None:
-    """Delete what is recorded for a destination, also by releases up to 0.3.0."""
-    transaction.change_many("forget_setting", [(_setting_of(address),), (f"problems {address}",)])
-
-
-def _setting_of(address: str) -> str:
-    return f"incidents {address}"
