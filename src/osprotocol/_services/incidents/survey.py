@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
 from osprotocol._engine.views.queues import first_needs, read_queues
@@ -124,34 +124,41 @@ def read_survey(reader: Reader, now: int, is_alive: Callable[[int], bool], group
     rows = reader.rows_for_display
     of_workers, of_requests = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (groups,))
     needs = of_workers, of_requests, ("silent_runs", (now - SILENT_US,)), ("find_setting", (tallies.SETTING,))
-    reader.fetch([*first_needs(now), *needs, *((query, ()) for query in _SMALL_TABLES)])
-    spans = [(workflow, status, now - QUIET_US) for workflow, status in rows("unsuccessful_workflows")]
-    asked, peers = rows(*of_requests), [one for one in map(Peer._make, rows("living_workers")) if is_alive(one.key)]
-    reader.fetch([*(("recent_losses", one) for one in spans), *(("request_by_id", (id,)) for id, *_ in asked)])
+    reader.fetch([*first_needs(now), *needs, ("any_user", ('%"approver"%',)), *((one, ()) for one in _SMALL_TABLES)])
+    peers = [one for one in map(Peer._make, rows("living_workers")) if is_alive(one.key)]
     workers = [one for row in rows(*of_workers) if (one := worker_info(row, now, is_alive)).status == "alive"]
     jammed = {run_id: reason for peer in peers for run_id, reason in jammed_in(peer.accepts).items()}
     responsive = {peer.id for peer in peers} - {one.id for one in workers if one.blocked_since}
     roster = Roster(reader.query, now)
+    parts: dict[str, Callable[[], Any]] = {  # they share their round trips
+        "queues": lambda: read_queues(reader, now, is_alive),
+        "schedules": lambda: all_schedules(reader, now),
+        "deadlocks": lambda: all_cycles(reader),
+        "jams": lambda: [(run, jammed[run.id]) for run in reader.map(reader.find, list(jammed)) if run is not None],
+        "silences": lambda: [one for one in read_silences(reader, now, responsive) if one.run_id not in jammed],
+        "shortages": lambda: [
+            *filter(None, reader.map(lambda row: _shortage(reader, roster, *row), rows(*of_requests)))
+        ],
+        "losses": lambda: list(_losses(reader, now)),
+        "webhooks": lambda: all_info(reader),
+        "undelivered": lambda: list(_undelivered(reader, now)),
+    }
     return Survey(
         to_datetime(now),
-        queues=read_queues(reader, now, is_alive),
         workers=workers,
         served_queues={queue for one in workers for queue in one.queues},
-        schedules=all_schedules(reader, now),
-        deadlocks=all_cycles(reader),
-        jams=[(run, jammed[run.id]) for run in reader.map(reader.find, list(jammed)) if run is not None],
-        silences=[one for one in read_silences(reader, now, responsive) if one.run_id not in jammed],
-        shortages=list(filter(None, reader.map(lambda row: _shortage(reader, roster, *row), asked))),
-        losses=[
-            Tally(KIND_BY_CANCELLER.get(by, "failed"), workflow, *numbers)
-            for workflow, *span in spans
-            for by, *numbers in rows("recent_losses", (workflow, *span))
-        ],
         tallies=tallies.read_tallies(reader.query, now),
         receivers={one.name: one.workflow for one in map(Receiver._make, rows("all_receivers"))},
-        webhooks=all_info(reader),
-        undelivered=list(_undelivered(reader, now)),
+        **dict(zip(parts, reader.map(lambda read: read(), list(parts.values())), strict=True)),
     )
+
+
+def _losses(reader: Reader, now: int) -> Iterator[Tally]:
+    spans = [(name, status, now - QUIET_US) for name, status in reader.rows_for_display("unsuccessful_workflows")]
+    reader.prefetch("recent_losses", spans)
+    for name, *span in spans:
+        for by, *numbers in reader.rows_for_display("recent_losses", (name, *span)):
+            yield Tally(KIND_BY_CANCELLER.get(by, "failed"), name, *numbers)
 
 
 def _shortage(reader: Reader, roster: Roster, id: str, workflow: str, requests: int, since: int) -> Shortage | None:
