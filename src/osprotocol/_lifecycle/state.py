@@ -99,6 +99,7 @@ class RunState:
         expires_at: it is cancelled unless it has begun before then.
         keep_us: how long after its end workers delete it.
         retrying: its last failed try, until it gets past that; see `retries`.
+        started_in: id of the run whose code, step or callback started it. The deletion of that run changes the column.
     """
 
     key: int = 0
@@ -167,6 +168,7 @@ class RunState:
     expires_at: int | None = None
     keep_us: int | None = None
     retrying: str | None = None
+    started_in: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -284,7 +286,7 @@ RUN_COLUMNS: tuple[str, ...] = tuple(RunState.__annotations__)[:-1]
 _IMMUTABLE = frozenset(
     ("key", "id", "workflow", "version", "judged", "parent", "parent_id", "position", "depth", "labels")
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
-_IMMUTABLE |= {"queue", "expires_at", "keep_us"}
+_IMMUTABLE |= {"queue", "expires_at", "keep_us", "started_in"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """What a change may leave different."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields

@@ -51,6 +51,7 @@ _RARE = (
 _OPTIONAL = (
     *(column for column in _RARE if getattr(RunState(), column) is None),
     *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
+    "started_in",
 )
 """Columns that are null in most new runs."""
 _rare_of, _optional_of = reader_of(_RARE), reader_of(_OPTIONAL)

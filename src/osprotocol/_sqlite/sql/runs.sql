@@ -122,6 +122,7 @@ CREATE TABLE runs (
   expires_at INTEGER,
   keep_us INTEGER,
   retrying TEXT,
+  started_in TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
@@ -134,6 +135,7 @@ CREATE INDEX runs_kept ON runs ((ended_at + keep_us)) WHERE keep_us IS NOT NULL 
 CREATE INDEX runs_due ON runs (due_at) WHERE due_at IS NOT NULL;
 CREATE INDEX runs_owner ON runs (owner) WHERE owner IS NOT NULL;
 CREATE INDEX runs_parent ON runs (parent) WHERE parent IS NOT NULL;
+CREATE INDEX runs_started_in ON runs (started_in) WHERE started_in IS NOT NULL;
 -- A key leads to the newest run that has it: a retry takes the key of its run over.
 CREATE INDEX runs_idempotency ON runs (workflow, idempotency_key) WHERE idempotency_key IS NOT NULL;
 -- What still runs is found page by page, however much there was before.
