@@ -407,7 +407,7 @@ class Client:
             older_than: a time with a time zone, or a duration. A number is seconds.
             workflow: only runs of this workflow.
             label: only runs with these labels, as in `runs`.
-            started: also the runs that they started with `Context.start`, if those ended before that time too.
+            started: also the runs that their code, steps and callbacks started, if those ended before that time too.
         """
         pruned = await self._prune(older_than, workflow, label, started)
         for left in pruned.remaining:

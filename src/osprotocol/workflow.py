@@ -153,10 +153,12 @@ class OwnCode:
     Attributes:
         context: of its run.
         misused: tells the run what the code did wrong, whatever becomes of the error.
+        run_id: as `Context.id`, but reading it does not count as a use by the code.
     """
 
     context: Context
     misused: Callable[[UsageError], UsageError]
+    run_id: str | None = None
 
     def refuse(self, function: Callable[..., Any]) -> UsageError:
         """The error for a step that is called as a function: the journal would not know of it."""

@@ -2,7 +2,7 @@
 
 import psycopg
 
-from tests.engine.runs.erasing import NAME, leave_traces, tables_with_the_name
+from tests.engine.runs.erasing import NAME, leave_started_runs, leave_traces, tables_with_the_name
 from tests.postgres.harness import connect_shared, new_schema
 from tests.services.opening import services_of
 
@@ -18,7 +18,9 @@ async def test_no_table_has_the_data_of_pruned_runs(server):
     schema = new_schema()
     async with connect_shared(f"{server.url}?schema={schema}") as client:
         await leave_traces(client)
+        await leave_started_runs(client)
         assert {"audit_texts", "large_values", "messages", "replies"} <= set(found_in(server, schema))
         assert await services_of(client).audit_log.verify() is None
         await client.prune(older_than=0, workflow="erased", label={"customer": NAME})
+        await client.prune(older_than=0, label={"customer": NAME}, started=True)
         assert (found_in(server, schema), await services_of(client).audit_log.verify()) == ([], None)

@@ -17,13 +17,13 @@ from osprotocol._client.responder import current_prompt
 from osprotocol._foundation.tasks import start_task
 from osprotocol._tracing.contexts import given_context
 from osprotocol._tracing.provider import caller_context
-from osprotocol.engine import acting, callback_starters
+from osprotocol.engine import acting, callback_starters, given_run_id
 from osprotocol.errors import BlockingCallError, EngineClosedError
 from osprotocol.workflow import running
 
 T = TypeVar("T")
 
-PASSED_ON: Final[tuple[ContextVar[Any], ...]] = (running, callback_starters, acting, current_prompt)
+PASSED_ON: Final[tuple[ContextVar[Any], ...]] = (running, callback_starters, given_run_id, acting, current_prompt)
 """The only variables of the caller that a call sees. They say who starts a run, and which prompt is answered."""
 _CHECK_EVERY_S: Final = 1.0
 

@@ -27,7 +27,7 @@ _MESSAGES: dict[KeptReason, str] = {
     "child": "child of a run that stays; delete that run",
     "needed": "needed by an unfinished run or a retry",
     "webhook": "a webhook has yet to read the events",
-    "started": "started by a matching run with ctx.start; use 'osp delete', once ended",
+    "started": "started by a matching run; use 'osp delete', once ended",
 }
 
 
@@ -70,11 +70,7 @@ class Prune:
         """Note all runs that some runs and their children have started, and so on. Return the old ones."""
         old, before = list[int](), from_datetime(self._before)
         while keys:
-            family = [key for key, _, _ in _rows_for_each(reader, "family", keys)]
-            ids = {decode_or(one, dict, {}).get("runId", "") for (one,) in _rows_for_each(reader, "starts_by", family)}
-            found = [
-                row for row in _rows_for_each(reader, "end_of_run", sorted(ids)) if row[0] not in self._reason_by_key
-            ]
+            found = [row for row in _started_by(reader, keys) if row[0] not in self._reason_by_key]
             keys = [key for key, _ in found]
             self._reason_by_key.update((key, "started") for key in keys)
             old += [key for key, ended_at in found if ended_at is not None and ended_at < before]
@@ -101,6 +97,17 @@ class Prune:
             for reason, (runs, ids) in sorted(found.items())
             if runs
         )
+
+
+def _started_by(reader: Reader, keys: Sequence[int]) -> list[tuple[int, int | None]]:
+    """Return the key and end of each run that some runs or their children have started, with its retries and forks."""
+    family = _rows_for_each(reader, "family", keys)
+    seeds = _rows_for_each(reader, "seeds_started_in", [run_id for _, run_id, _ in family])
+    # Releases up to 0.3.0 leave only the record of a `ctx.start`.
+    records = [decode_or(one, dict, {}) for (one,) in _rows_for_each(reader, "starts_by", [key for key, *_ in family])]
+    seeds += _rows_for_each(reader, "seed_of_run", [one.get("runId", "") for one in records if "existed" not in one])
+    runs = _rows_for_each(reader, "runs_from_or_of_seed", sorted({seed for (seed,) in seeds}))
+    return [(key, ended_at) for key, _, ended_at, parent in runs if parent is None]
 
 
 def _rows_for_each(reader: Reader, query: str, arguments: Sequence[object]) -> list[tuple[Any, ...]]:

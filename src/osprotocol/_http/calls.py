@@ -20,6 +20,7 @@ from osprotocol._http.updates import ANNEX
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
 from osprotocol._values.annex import annex_of, annexes_in
+from osprotocol.engine import calling_run_id
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,
@@ -141,6 +142,8 @@ class Calls:
         """
         headers = {"Content-Type": _JSON, "Idempotency-Key": f"{self._ids.bits(128):032x}"}
         headers |= to_headers(caller_context())
+        if run_id := calling_run_id():
+            headers["OSP-Calling-Run"] = run_id
         return await self._call("POST", path, body=body, headers=headers, token=token, again=True)
 
     async def delete(self, path: str) -> None:

@@ -82,6 +82,7 @@ class Start(NamedTuple):
     queue: str | None = None
     expires_at: int | None = None
     keep_us: int | None = None
+    started_in: str | None = None
     former_input: bytes | None = None  # with its sets unsorted, as an existing run with its key may have it
     former_line: str | None = None  # likewise, as the runs that it shares its own limit with may have it
 

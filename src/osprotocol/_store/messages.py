@@ -126,7 +126,7 @@ def send_call(
     for number, _, event in transaction.rows("sent_call", *_ids_of(call), topic):
         if event >= 0:
             return number, False
-        transaction.execute("withdraw_message", number)  # it went to a deleted run that had the same id
+        transaction.execute("withdraw_message", number)  # 0.3.0 has deleted an earlier run with the same id
     if state.is_final:
         return None, False
     _post(transaction, new, call, by, who)

@@ -280,7 +280,7 @@ class PruneBody(Wire):
     Attributes:
         workflow: only runs of this workflow.
         labels: only runs with all of these labels.
-        started: also the runs that they started with ``ctx.start``.
+        started: also the runs that they started, at any depth.
     """
 
     older_than: GivenInstant

@@ -5,7 +5,7 @@ from datetime import timedelta
 import httpx2
 from pydantic import BaseModel
 
-from osprotocol import Context, step, workflow
+from osprotocol import Context, step, task, workflow
 from tests.served import Served
 
 NAME = "Zebrastripe"
@@ -23,6 +23,28 @@ async def look_up(customer: str) -> str:
 @workflow(name="erased_child")
 async def notify(ctx: Context, customer: str) -> str:
     return customer
+
+
+@task(name="erased_welcome")
+def welcome(customer: str) -> str:
+    return customer
+
+
+@task(name="erased_sign_up")
+def sign_up(customer: str) -> None:
+    welcome.delay(customer)
+
+
+@workflow(name="erased_account")
+async def account(ctx: Context, customer: str) -> None:
+    await ctx.start(sign_up, customer)
+    (await ctx.wait_for_call("close")).reply(customer)
+
+
+async def leave_started_runs(client):
+    run = await account.with_options(labels={"customer": NAME}).start(NAME)
+    await run.call("close", NAME, id=NAME)
+    await client.clock.advance(timedelta(seconds=1))
 
 
 @workflow(name="erased", title="Refund {customer}")
@@ -54,7 +76,7 @@ async def leave_traces(client):
         await post("/runs", "the same start", **start, options=options)
         await post(f"/runs/{first}/approve", "vote", reason=f"{NAME} called", value={"to": f"Mrs {NAME}"})
         run = await client.get(first)
-        await run.send("paid", NAME)
+        await run.send("paid", NAME, id=NAME)
         await run.send("unread", NAME * 10_000)
         await client.clock.settle()
         await post(f"/runs/{first}/respond", "answer", value=NAME)

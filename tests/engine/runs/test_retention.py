@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol import Context, testing, workflow
 from osprotocol.errors import RunNotFoundError
-from tests.engine.runs.erasing import NAME, leave_traces, tables_with_the_name
+from tests.engine.runs.erasing import NAME, leave_started_runs, leave_traces, tables_with_the_name
 from tests.services.opening import engine_of, services_of, tampering, verify_audit
 from tests.store.stores import sqlite_of
 
@@ -36,8 +36,9 @@ async def decided(client):
 async def test_no_table_has_the_data_of_pruned_runs():
     async with testing.connect(autojump=False) as client:
         await leave_traces(client)
+        await leave_started_runs(client)
         assert {"audit_texts", "large_values", "messages", "replies"} <= set(found_in(client))
-        await client.prune(older_than=0, label={"customer": NAME})
+        await client.prune(older_than=0, label={"customer": NAME}, started=True)
         assert found_in(client) == []
 
 

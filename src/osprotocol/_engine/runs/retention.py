@@ -222,15 +222,36 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
     deleted_ticks.record(transaction, states)
     message_scope.detach(transaction, states)
     message_scope.erase(transaction, states)
+    moves = _heirs(transaction, states)
     keys, quotas = [(member,) for member in sorted(members)], admission.Quotas(admission.rows_in(transaction))
     transaction.execute("forget_deleted_starts", transaction.now)
     admission.remember_starts(transaction, states, quotas)
     for query in _DELETE_QUERIES:
         transaction.change_many(query, keys)
+    transaction.change_many("move_starts", moves)
     for query in _ERASE_QUERIES:
         transaction.change_many(query, sorted((state.id,) for state in states))
     transaction.release_holders(sorted(members))
     transaction.leave_tombstone(len(members))
+
+
+def _heirs(transaction: Transaction, deleted: Sequence[RunState]) -> list[tuple[str, str | None]]:
+    """Return which run takes over the starts of each deleted one, so that a prune still finds them.
+
+    That is a remaining retry, fork or original, else the nearest run above it. Without any, the starts forget their
+    run if an idempotency key can give its id to another.
+    """
+    heir_by_id = {state.id: state.parent_id or state.started_in for state in deleted}
+    for state in deleted:
+        related = [run_id for _, run_id, *_ in transaction.rows("runs_from_or_of_seed", state.seed)]
+        heir_by_id[state.id] = next((one for one in related if one not in heir_by_id), heir_by_id[state.id])
+    for run_id, heir in heir_by_id.items():
+        seen = {run_id}
+        while heir in heir_by_id and heir not in seen:
+            seen.add(heir)
+            heir = heir_by_id[heir]
+        heir_by_id[run_id] = None if heir in seen else heir
+    return sorted((one.id, heir_by_id[one.id]) for one in deleted if heir_by_id[one.id] or one.idempotency_key)
 
 
 def _forget_successor(members: set[int], transaction: Transaction, member: int) -> None:

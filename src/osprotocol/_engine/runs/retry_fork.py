@@ -111,6 +111,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
         format=_format_after(transaction, state, review),
         queue=state.queue,
         keep_us=state.keep_us,
+        started_in=state.started_in or state.parent_id,
     )
     transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}

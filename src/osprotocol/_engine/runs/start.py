@@ -35,10 +35,10 @@ from osprotocol._values.annex import LAST
 from osprotocol._values.identity.sets import Reordered, former_of, unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
-from osprotocol.engine import Acting, callback_starters, inherited_starters
+from osprotocol.engine import Acting, calling_run_id, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
-from osprotocol.workflow import Workflow, running
+from osprotocol.workflow import Workflow
 
 _newer = attrgetter(*NEWER_OPTIONS)
 _newer_defaults = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})  # a workflow's own queue is not stored with its runs
@@ -65,7 +65,7 @@ class StartCommands:
 
         Its starters are `by` and those in the options. A client passes its person as `caller`: then the run also
         inherits the starters of the run that makes the call, and that person counts only if there is no other starter.
-        Only such a start joins the trace of the current span.
+        Only such a start joins the trace of the current span, and records the calling run.
         """
         options, default = options or no_options(), workflow.options
         cancel, limit = options.cancel or default.cancel, options.limit or default.limit
@@ -81,9 +81,9 @@ class StartCommands:
         starters: tuple[str, ...] = () if by is None else (by,)
         if options.by is not None or default.by is not None:
             starters += (*options.starters, *default.starters)
+        started_in = None if caller is None else calling_run_id()
         if caller is not None:
-            is_in_run = running.get() is not None or callback_starters.get()  # saves a call for most starts
-            starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
+            starters = (starters + inherited_starters() if started_in else starters) or (caller,)
         has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
         context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
         format = format_of(data) if data[-1:] in LAST else FIRST_FORMAT
@@ -109,6 +109,7 @@ class StartCommands:
             else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
             trace_context=context and under(context),
+            started_in=started_in,
             format=newer_format if any(_newer(options) + _newer_defaults(default)) else format,
         )
         if options.limit and "{" in (start.line or ""):  # under a workflow's limit, workers move the older runs

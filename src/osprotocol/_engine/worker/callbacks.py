@@ -32,7 +32,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.serialization.codec import Codec
-from osprotocol.engine import callback_starters
+from osprotocol.engine import callback_starters, given_run_id
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
@@ -110,6 +110,7 @@ class Callbacks:
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
             variables.run(callback_labels.set, state.labels)
+            variables.run(given_run_id.set, state.id)
             variables.run(run_of_callback.set, state)
             if state.trace_context is not None:
                 variables.run(enter_run, state)

@@ -303,14 +303,14 @@ class Worker:
 
     def start_detached(
         self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
-    ) -> str:
-        """Start a run without a parent for the code of `starter`, and return its id."""
+    ) -> tuple[str, bool]:
+        """Start a run without a parent for the code of `starter`. Return its id, and whether it is new."""
         starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
         start = inheriting(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
-        state, is_new = accept(transaction, workflow, start, workflow.run_options)
+        state, is_new = accept(transaction, workflow, start._replace(started_in=starter.id), workflow.run_options)
         if is_new and not transaction.is_dry:
             self.callbacks.remember_options(state.id, workflow.run_options)
-        return state.id
+        return state.id, is_new
 
     def check_options(self, workflow: Workflow[..., Any], options: RunOptions) -> None:
         """Reject the functions in a start's options that only a worker of another queue could call."""

@@ -95,8 +95,8 @@ class Host(Owner, Protocol):
 
     def start_detached(
         self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
-    ) -> str:
-        """Start a run without a parent for the code of `starter`, and return its id."""
+    ) -> tuple[str, bool]:
+        """Start a run without a parent for the code of `starter`. Return its id, and whether it is new."""
 
     def check_options(self, workflow: Workflow[..., Any], options: RunOptions) -> None:
         """Reject the functions in a start's options that only a worker of another queue could call."""

@@ -399,7 +399,7 @@ async def execute(attempt: Attempt) -> Any:
     if attempt.claim.state.trace_context is not None:
         enter_run(attempt.claim.state)
     context = EmbeddedContext(attempt)
-    running.set(OwnCode(context, attempt.diagnostics.record))
+    running.set(OwnCode(context, attempt.diagnostics.record, attempt.claim.id))
     stored: str | bytes = attempt.replay.input or "null"
     root = attempt.scheduler.root
     assert root is not None

@@ -115,10 +115,11 @@ async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
         if not starter.is_owned(attempt.claim.epoch):
             raise FencedError(attempt.claim.id)
         try:
-            run_id = attempt.worker.start_detached(transaction, call.workflow, start, starter)
+            run_id, is_new = attempt.worker.start_detached(transaction, call.workflow, start, starter)
         except IdempotencyConflictError as error:
             return call.entry("step.failed", {**error_info(error), "attempts": 1, "facts": error.args})
-        attempt.claim.record_in(transaction, call.entry("step.started", {"runId": run_id}))
+        data = {"runId": run_id} if is_new else {"runId": run_id, "existed": True}
+        attempt.claim.record_in(transaction, call.entry("step.started", data))
         return call.entry("step.completed", run_id)
 
     def on_committed(operation: Operation) -> None:

@@ -198,8 +198,14 @@ SELECT key, id, ended_at FROM runs WHERE key IN (SELECT key FROM family);
 -- name: starts_by
 SELECT value FROM journal WHERE run = ? AND type = 'step.started' AND substr(name, 1, 6) = 'start ';
 
--- name: end_of_run
-SELECT key, ended_at FROM runs WHERE id = ?;
+-- name: seed_of_run
+SELECT seed FROM runs WHERE id = ?;
+
+-- name: seeds_started_in
+SELECT seed FROM runs WHERE started_in = ?;
+
+-- name: move_starts
+UPDATE runs SET started_in = ?2 WHERE started_in = ?1;
 
 -- name: delete_run
 DELETE FROM runs WHERE key = ?;
@@ -486,8 +492,9 @@ DELETE FROM taken WHERE run = ?;
 SELECT key FROM messages WHERE sent_as IN (?1, ?2) AND topic || '' = ?3 AND event < ?4;
 
 -- The row stays until it expires, so that SQLite gives no key twice. Its event is before the scope of every run.
+-- A shared message keeps its id, or other runs would receive a repetition.
 -- name: erase_message
-UPDATE messages SET value = 'null', answer = NULL, event = -1 WHERE key = ?;
+UPDATE messages SET value = 'null', answer = NULL, sent_as = CASE WHEN is_shared = 1 THEN sent_as END, event = -1 WHERE key = ?;
 
 -- name: withdraw_message
 UPDATE messages SET value = 'null', answer = NULL, sent_as = NULL, event = -1 WHERE key = ?;
@@ -550,7 +557,8 @@ UPDATE runs SET origin = ?2 WHERE key = ?1;
 SELECT key, id, origin FROM runs WHERE seed = ? AND origin IS NOT NULL;
 
 -- name: runs_from_or_of_seed
-SELECT key FROM runs WHERE id = ?1 UNION ALL SELECT key FROM runs WHERE seed = ?1 AND origin IS NOT NULL;
+SELECT key, id, ended_at, parent FROM runs WHERE id = ?1
+UNION ALL SELECT key, id, ended_at, parent FROM runs WHERE seed = ?1 AND origin IS NOT NULL;
 
 -- name: find_schedule
 SELECT {schedules_read} FROM schedules WHERE name = ?;

@@ -62,7 +62,7 @@ async def prune(
     ],
     workflow: OfWorkflow = None,
     label: WithLabel = None,
-    started: Annotated[bool, typer.Option("--started", help="Also the runs that they started with ctx.start.")] = False,
+    started: Annotated[bool, typer.Option("--started", help="Also the runs that they started, at any depth.")] = False,
 ) -> None:
     """Delete old runs that have ended, with their child runs, and say which remain.
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import AsyncIterator
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Annotated, Any
 
@@ -15,10 +15,10 @@ from starlette.responses import Response, StreamingResponse
 
 from osprotocol import errors as e
 from osprotocol._foundation import limits
-from osprotocol._foundation.ids import derived_id
+from osprotocol._foundation.ids import check_id, derived_id
 from osprotocol._text.dates import compact_date
 from osprotocol.client import filter_of
-from osprotocol.engine import Filter, Update
+from osprotocol.engine import Filter, Update, given_run_id
 from osprotocol.execution import Execution
 from osprotocol.protocol.events import LogLine, Page, StepRecord
 from osprotocol.protocol.http import (
@@ -63,6 +63,16 @@ Limit = Annotated[int, Query(ge=1, le=limits.PAGE_SIZE)]
 _CALLBACKS_S = 1.0
 
 
+@contextmanager
+def _as_calling_run(request: Request) -> Iterator[None]:
+    run_id = request.headers.get("OSP-Calling-Run")
+    token = given_run_id.set(check_id(run_id, "header OSP-Calling-Run") if run_id else None)
+    try:
+        yield
+    finally:
+        given_run_id.reset(token)
+
+
 @router.post(
     "/runs",
     status_code=201,
@@ -88,13 +98,15 @@ async def start_run(
         update = await engine.start(known, data, body.options)
         return await _told(here, update, 200 if is_known or update.read().origin is not None else 201)
 
-    return await execute_once(here, call, act, lambda run_id: _now(here, run_id or "", 201))
+    with _as_calling_run(request):
+        return await execute_once(here, call, act, lambda run_id: _now(here, run_id or "", 201))
 
 
 @router.post(
     "/runs/many", responses=responses_of(RunIds, *WRITE_ERRORS, e.UnknownWorkflowError, e.IdempotencyConflictError)
 )
 async def start_many_runs(
+    request: Request,
     here: Here,
     who: Annotated[Principal, allow(Permission.START)],
     call: Annotated[Call[StartManyBody], json_body(StartManyBody)],
@@ -107,7 +119,8 @@ async def start_many_runs(
     async def act() -> Response:
         return reply(RunIds(run_ids=tuple(await here.engine.start_many(known, data, body.options, body.first))))
 
-    return await execute_once(here, call, act, lambda _: act())
+    with _as_calling_run(request):
+        return await execute_once(here, call, act, lambda _: act())
 
 
 def find_startable(here: ScopedState, name: str) -> Workflow[..., Any]:
