@@ -229,6 +229,7 @@ CREATE INDEX requests_open ON requests (run, key, opened_at, expires_at) WHERE s
 -- Each worker that joins looks for runs that no code fitted so far.
 CREATE INDEX requests_attention ON requests (key) WHERE status = 'open' AND kind = 'attention';
 CREATE INDEX requests_topic ON requests (topic) WHERE status = 'open' AND topic IS NOT NULL;
+CREATE INDEX requests_decided ON requests (key) WHERE kind <> 'message' AND closed_at IS NOT NULL;
 
 CREATE TABLE inboxes (
   name TEXT NOT NULL,
