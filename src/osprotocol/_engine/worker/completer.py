@@ -160,11 +160,12 @@ class Completer:
         again = policy.retry_attempts >= attempt.claim.state.attempt and not is_terminal(error)
         self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
+        call_back = partial(self._callbacks.call_back, attempt.claim.key, run=attempt.claim.state)
         should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
         if again and after_ms is None and should_retry is not None:
-            again = bool(await self._callbacks.call_back(attempt.claim.key, "should_retry", should_retry, error))
+            again = bool(await call_back("should_retry", should_retry, error))
         if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
-            await self._callbacks.call_back(attempt.claim.key, "on_retry", on_retry, error, attempt.claim.state.attempt)
+            await call_back("on_retry", on_retry, error, attempt.claim.state.attempt)
         info, causes = error_info(error), causes_of(error)
         if causes:
             info["details"] = {"position": causes[0]}
