@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import hashlib
 import hmac
 from collections.abc import Callable, Mapping
@@ -19,9 +18,10 @@ _NEVER = -(10**12)
 
 
 def _standard(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
-    """Standard Webhooks: id, time and body are signed."""
-    told, at = headers.get("webhook-id", ""), headers.get("webhook-timestamp", "")
-    _match((sign(secret, told, at, body),), headers.get("webhook-signature", "").split())
+    """Standard Webhooks: id, time and body are signed. Svix has its own names for the headers."""
+    prefix = "webhook" if "webhook-signature" in headers else "svix"
+    told, at, given = (headers.get(f"{prefix}-{name}", "") for name in ("id", "timestamp", "signature"))
+    _match((sign(secret, told, at, body),), given.split())
     return told or digest(body), _seconds(at)
 
 
@@ -79,9 +79,10 @@ def key_of(secret: str) -> bytes:
     Raises:
         InvalidOptionError: it is none.
     """
+    text = secret.removeprefix(SECRET_PREFIX)
     try:
-        return base64.b64decode(secret.removeprefix(SECRET_PREFIX), validate=True)
-    except binascii.Error:
+        return base64.b64decode(text + "=" * (-len(text) % 4), validate=True)
+    except ValueError:
         raise InvalidOptionError("secret", "must be a Standard Webhooks secret in base64: whsec_...") from None
 
 

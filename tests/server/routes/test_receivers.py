@@ -111,6 +111,15 @@ async def test_a_delivery_that_is_not_signed_by_the_service_is_refused(scheme: s
         assert made.services.engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
 
 
+@pytest.mark.parametrize(("prefix", "size"), [("svix", 24), ("webhook", 25), ("webhook", 32)])
+async def test_the_headers_of_svix_and_unpadded_secrets_are_accepted(prefix: str, size: int) -> None:
+    async with world() as made:
+        secret, body = base64.b64encode(b"k" * size).decode(), json.dumps(EVENT).encode()
+        await made.services.receivers.set(Receiver("shop", "standard", secret.rstrip("="), "id", None), by="root")
+        headers = {name.replace("webhook", prefix): one for name, one in standard(body, now_of(made), secret).items()}
+        assert [(await deliver(made, headers, one)).status_code for one in (body, b"{}")] == [200, 401]
+
+
 async def test_a_delivery_may_start_a_run() -> None:
     """Once, however often it is delivered."""
     async with world() as made:
