@@ -133,6 +133,7 @@ def test_a_password_is_the_same_escaped_unescaped_and_in_a_url_object(password):
 @pytest.mark.parametrize(
     ("query", "expected"),
     [
+        ("sslmode=require&supa=base-pooler.x&pgbouncer=true", {"sslmode": "require"}),
         ("ssl=verify-full&prepared_statement_cache_size=0", {"sslmode": "verify-full"}),
         ("ssl=true&timeout=3", {"sslmode": "require", "connect_timeout": "3"}),
         ("host=a:5432&host=b:5433", {"host": "a,b", "port": "5432,5433"}),

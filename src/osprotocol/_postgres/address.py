@@ -28,6 +28,7 @@ _OF_OTHER_DRIVERS: Final = frozenset(
     (
         *("prepared_statement_cache_size", "statement_cache_size", "max_cached_statement_lifetime"),
         *("max_cacheable_statement_size", "command_timeout", "async_fallback", "prepare_threshold", "plugin"),
+        *("pgbouncer", "supa"),
     )
 )
 """These tune the application's driver, and say nothing about the database."""
