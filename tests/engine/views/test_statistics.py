@@ -13,6 +13,7 @@ import pytest
 
 from osprotocol import Context, RunStatus, step, workflow
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._engine.views.statistics import count_decisions
 from osprotocol._foundation.clock import from_datetime
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
@@ -297,3 +298,17 @@ async def test_a_database_that_is_locked_is_a_problem(tmp_path: Path, monkeypatc
         other.execute("ROLLBACK")
         other.close()
         assert await engine.problems() == []
+
+
+async def test_messages_do_not_count_as_requests_to_people(tmp_path: Path) -> None:
+    @workflow(name="counting.listens")
+    async def listens(ctx: Context) -> None:
+        for _ in range(2):
+            await ctx.wait_for_message("note", timeout=3 * HOUR)
+
+    async with opened(tmp_path) as (client, engine, clock):
+        await (await client.start(listens)).send("note", 1)
+        await clock.advance(2 * HOUR)
+        found = await counted(engine)
+        assert (found.median_wait_ms, found.open_requests, found.oldest_request_at) == (None, 0, None)
+        assert count_decisions(engine.store.here, engine.clock.now()) == ({}, 0)
