@@ -82,12 +82,12 @@ class Channels:
             problem = await self.message_sync.post(digest)
             self._count(SLACK, problem is None)
             return problem
-        # On a device and in Slack, a digest only lists the requests and links to the inbox.
-        linked = (
-            digest.requests[:MAX_LISTED] if is_single_request or digest.destination.channel not in (PUSH, SLACK) else ()
-        )
-        # A channel without addresses is read by others too, so its links require a sign-in.
-        person = None if self.kinds.get(digest.destination.channel) == "fixed" else digest.person
+        channel = digest.destination.channel
+        # On a device, a digest only links to the inbox.
+        linked = digest.requests[:MAX_LISTED] if is_single_request or channel != PUSH else ()
+        # Others may read a channel without addresses, or a digest in Slack, so those links require a sign-in.
+        is_shared = self.kinds.get(channel) == "fixed" or (channel == SLACK and not is_single_request)
+        person = None if is_shared else digest.person
         links = [await self._link(person, one.request.id) for one in linked]
         message = compose_message(digest, self.address, links)
         if digest.destination.channel == PUSH:

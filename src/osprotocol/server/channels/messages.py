@@ -52,14 +52,15 @@ class Listing(NamedTuple):
 
     def __str__(self) -> str:
         lines = [f"- {text}\n  {link}" if link else f"- {text}" for text, link in self.lines]
-        return "\n".join((self.title, *lines, *self._rest))
+        return "\n".join((self.title, *lines, *self.rest))
 
     def __html__(self) -> Markup:
         lines = [Markup("- ") + (_LINK.format(link, text) if link else text) for text, link in self.lines]
-        return Markup("\n").join((self.title, *lines, *self._rest))
+        return Markup("\n").join((self.title, *lines, *self.rest))
 
     @property
-    def _rest(self) -> tuple[str, ...]:
+    def rest(self) -> tuple[str, ...]:
+        """The line about the items that are not listed, if there are any."""
         return (f"- and {self.more:,} more",) if self.more else ()
 
 

@@ -75,3 +75,5 @@ async def test_several_requests_are_one_message_with_a_link() -> None:
         [message] = await it.look()
         assert message["text"] == "3 requests need your answer"
         assert list(buttons(message)) == ["Open your inbox"]
+        links = {block["accessory"]["url"] for block in message["blocks"] if "accessory" in block}
+        assert [("/requests/" in link, "code=" in link) for link in links] == 3 * [(True, False)]

@@ -16,7 +16,15 @@ from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import redact
 from osprotocol.protocol.request import Request
-from osprotocol.server.channels.messages import NotificationMessage, clean, instant, notes_on, prompt_of, subject_of
+from osprotocol.server.channels.messages import (
+    Listing,
+    NotificationMessage,
+    clean,
+    instant,
+    notes_on,
+    prompt_of,
+    subject_of,
+)
 
 DATA_CHARACTERS: Final = 2_500
 """A section of a message takes 3,000."""
@@ -54,7 +62,7 @@ class Version(NamedTuple):
 
 def message_of(notification: NotificationMessage) -> Message:
     """A letter as a message."""
-    told = [_section(str(one)) for one in notification.paragraphs]
+    told = [block for one in notification.paragraphs for block in _sections(one)]
     blocks = [*told, *_notes(notification.notes), _buttons(_link(notification.button, notification.link))]
     return Message(notification.subject, blocks)
 
@@ -166,6 +174,14 @@ def _plain(text: str) -> Block:
 def _section(text: str) -> Block:
     """With `expand`, Slack folds nothing."""
     return {"type": "section", "text": _plain(text if text.strip() else "–"), "expand": True}
+
+
+def _sections(paragraph: str | Listing) -> list[Block]:
+    """Literal text has no links, so each item with one gets a button."""
+    if isinstance(paragraph, str) or not all(link for _, link in paragraph.lines):
+        return [_section(str(paragraph))]
+    items = [_section(text) | {"accessory": _link("Open", link)} for text, link in paragraph.lines]
+    return [_section(paragraph.title), *items, *map(_section, paragraph.rest)]
 
 
 def _notes(notes: Sequence[str]) -> list[Block]:
