@@ -397,3 +397,17 @@ async def test_viewers_do_not_get_secrets() -> None:
         assert secret not in seen["viewer"] + seen["operator"]
         assert "hunter2" not in seen["viewer"]
         assert "hunter2" in seen["operator"]
+
+
+@pytest.mark.parametrize(("path", "with_token"), [("stream", 204), ("events", 200)])
+async def test_a_finished_stream_stops_a_browser_that_reconnects(path: str, with_token: int) -> None:
+    async with world() as made, made.http("viewer") as http:
+        browser = await made.browser("viewer")
+        run = await made.client.get(await started(made, "api-ask"))
+        await run.cancel()
+        await run.wait()
+        url, headers = f"/api/v1/runs/{run.id}/{path}", {"Accept": "text/event-stream"}
+        lines = (await http.get(url, headers=headers)).text.splitlines()
+        *_, before, last = (headers | {"Last-Event-ID": line[4:]} for line in lines if line.startswith("id: "))
+        assert [(await browser.get(url, headers=one)).status_code for one in (before, last)] == [200, 204]
+        assert (await http.get(url, headers=last)).status_code == with_token

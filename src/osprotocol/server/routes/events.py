@@ -15,6 +15,7 @@ from osprotocol._foundation import limits
 from osprotocol.engine import Update
 from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol.events import Event, Page
+from osprotocol.protocol.run import FINAL_STATUSES
 from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, RUN_LOOKUP_ERRORS, responses_of
@@ -47,6 +48,8 @@ LogsAfter = Annotated[
         description="A stream sends only log lines after this number. Default: new lines only.",
     ),
 ]
+_ENDED = responses_of(None, status=204)
+"""Only this status keeps an ``EventSource`` from reconnecting."""
 _PAGES_AT_ONCE = 20
 _PAGE_BYTES = 16 * 1_048_576
 """A page ends early when its large values add up to this."""
@@ -96,7 +99,7 @@ async def _stream(
     )
 
 
-@router.get("/runs/{run_id}/events", responses=responses_of(Page[Event], *RUN_LOOKUP_ERRORS, kind=MEDIA_TYPE))
+@router.get("/runs/{run_id}/events", responses=responses_of(Page[Event], *RUN_LOOKUP_ERRORS, kind=MEDIA_TYPE) | _ENDED)
 async def list_run_events(
     run_id: str,
     request: Request,
@@ -111,6 +114,9 @@ async def list_run_events(
     """List events of a run, oldest first. ``Accept: text/event-stream`` adds live events until the run ends."""
     update, engine = await here.engine.get(run_id), here.engine
     if _wants_stream(request):
+        # A browser's EventSource has no token. Clients with one wait for the frame ``end``.
+        if update.status.is_final and last_event_id == str(update.event) and "authorization" not in request.headers:
+            return Response(status_code=204)
         if logs_after is None:
             lines = await engine.logs(update.run_id, 0, -1)
             logs_after = lines[-1].number if lines else 0
@@ -124,7 +130,7 @@ async def list_run_events(
 @router.get(
     "/runs/{run_id}/stream",
     response_class=Response,
-    responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidValueError, kind=MEDIA_TYPE),
+    responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidValueError, kind=MEDIA_TYPE) | _ENDED,
 )
 async def stream_run(
     run_id: str,
@@ -139,7 +145,11 @@ async def stream_run(
     Without ``Accept: text/event-stream``, the response ends after the items that exist now.
     """
     run, cursor = await here.engine.get(run_id), last_event_id or after
-    parse_cursor(cursor, run.run_id, run.event)
+    number = parse_cursor(cursor, run.run_id, run.event).event
+    if last_event_id and run.status.is_final and _wants_stream(request):
+        events = await here.engine.read_events(run.run_id, number - 1, 1)
+        if any(one.number == number and one.status in FINAL_STATUSES for one in events):
+            return Response(status_code=204)
     authenticator, hub = authenticator_of(request), here.hub
     rights_change = partial(authenticator.wait_for_rights_change, request, who, hub.pace.recheck_s)
     subscription = await hub.subscribe(who, run.run_id)
