@@ -92,3 +92,7 @@ def test_a_wrong_option_of_the_backend_is_rejected(facts):
 def test_a_task_exists_in_its_transaction_and_after_a_commit_but_not_after_a_rollback(facts):
     committed, rolled_back = facts["atomic"]
     assert (committed, rolled_back.split(":")[0]) == (None, "TaskResultDoesNotExist")
+
+
+def test_a_prune_follows_a_task_that_a_task_enqueued_on_commit(facts):
+    assert facts["pruned"] == 2

@@ -11,7 +11,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from osprotocol import Context, RunOptions, Workflow, connect, workflow
+from osprotocol import Context, RunOptions, Workflow, connect, task, workflow
 from osprotocol._postgres import listener
 from osprotocol._postgres.notify_payload import parse_payloads
 from osprotocol.errors import InvalidOptionError, UncommittedRunError
@@ -233,3 +233,14 @@ async def test_a_start_that_gets_another_run_adds_its_starter(url: str, opened: 
         async with opened(url) as (connection, _):
             await asking.with_options(connection=connection, by="cy", **same).start()
         assert [one.started_by async for one in client.requests()] == [("ann", "Zoë", "cy")]
+
+
+async def test_a_prune_follows_a_start_in_the_transaction_of_a_step(url: str) -> None:
+    @task(name="enlisting")
+    async def enlisting() -> str:
+        async with psycopg_sync(url) as (connection, _):
+            return (await enlisted.with_options(connection=connection).start(1)).id
+
+    async with connect(url) as client:
+        await (await client.get(await (await enlisting.start()).result)).wait()
+        assert await client.prune(older_than=0, workflow=enlisting, started=True) == 2

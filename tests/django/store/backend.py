@@ -130,9 +130,12 @@ async def with_two_workers():
 
 async def by_priority():
     results = [await tasks.add.using(priority=one).aenqueue(1) for one in (-100, -1, 0, 1, 100)]
-    async with osprotocol.connect(concurrency=1):
+    async with osprotocol.connect(concurrency=1) as client:
         results = [await asyncio.to_thread(finished, one) for one in results]
         facts["itself"] = (await asyncio.to_thread(finished, await tasks.itself.aenqueue(1))).return_value
+        first = await asyncio.to_thread(finished, await tasks.enqueue_on_commit.aenqueue())
+        await (await client.get(first.return_value)).wait()
+        facts["pruned"] = await client.prune(older_than=0, workflow=first.task.module_path, started=True)
     facts["priority"] = [one.task.priority for one in sorted(results, key=lambda one: one.started_at)]
 
 

@@ -2,6 +2,7 @@ import asyncio
 from importlib import import_module
 
 from django.conf import settings
+from django.db import transaction
 
 from osprotocol import current_step
 
@@ -84,3 +85,9 @@ def elsewhere():
 @api.task(takes_context=True)
 def itself(context, a, b=2):
     return current_step().name, current_step().arguments
+
+
+@api.task
+def enqueue_on_commit():
+    with transaction.atomic():
+        return nothing.enqueue().id

@@ -159,5 +159,5 @@ async def test_starts_over_http_are_erased():
         headers = {"Authorization": f"Bearer {token}", "OSP-Calling-Run": "no id"}
         async with httpx2.AsyncClient(headers=headers, trust_env=False) as http:
             refused = await http.post(f"{served.url}/api/v1/runs", json={"workflow": "trail_end"})
-        assert (refused.status_code, "OSP-Calling-Run" in refused.text) == (422, True)
+        assert (refused.status_code, "OSP-Calling-Run" in refused.text) == (400, True)
         assert await left_after_erasure(client) == []

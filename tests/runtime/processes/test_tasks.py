@@ -103,3 +103,11 @@ async def test_a_process_has_the_start_hooks_of_modules_that_its_step_does_not_i
         async with testing.connect() as client:
             ids, _ = await (await tasks.starter.start()).result
             assert (await client.get(ids[0])).snapshot.labels["pid"] != str(os.getpid())
+
+
+async def test_a_prune_follows_the_starts_of_a_process(tmp_path) -> None:
+    async with connect(tmp_path / "runs.db") as client:
+        ids, _ = await (await tasks.starter.start()).result
+        for one in ids:
+            await (await client.get(one)).wait()
+        assert await client.prune(older_than=0, workflow=tasks.starter, started=True) == 4

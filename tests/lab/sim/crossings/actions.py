@@ -277,6 +277,12 @@ async def _delete(office: Office, *, prunes: bool) -> None:
         if one not in left:
             ledger.note(one.id, "client.prune" if prunes else "client.delete")
             ledger.report(None if one.is_final else f"{one} was deleted while it was {one.status}")
+    linked = {one for (one,) in ledger.world.rows("SELECT id FROM runs WHERE started_in IN (SELECT id FROM runs)")}
+    for one in left:
+        above = one.started_in
+        while above is not None and above not in left:
+            above = above.parent or above.started_in
+        ledger.report(None if above is None or one.id in linked else f"no prune of {above} would find {one}")
 
 
 ACTIONS: dict[str, Callable[[Office], Awaitable[None]]] = {

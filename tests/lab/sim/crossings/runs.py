@@ -52,6 +52,7 @@ class Run:
     source: Run | None
     origin: str | None
     expires_us: int | None
+    started_in: Run | None = None
     line: str | None = None
     worker: int | None = None
     has_slot: bool = False
@@ -126,6 +127,7 @@ class Books:
         parent, source = self.runs.get(state.parent_id or ""), self.runs.get(origin.get("runId", ""))
         queue, labels = state.queue or default_queue, json.loads(state.labels)
         run = Run(state.id, state.workflow, queue, labels, parent, source, origin.get("kind"), state.expires_at)
+        run.started_in = self.runs.get(state.started_in or "")
         self.runs[run.id] = run
         return run
 
