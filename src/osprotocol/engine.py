@@ -83,14 +83,6 @@ acting: ContextVar[Acting | None] = ContextVar("osprotocol_acting", default=None
 """Set by a server around what it does for somebody; None in a process of one's own."""
 callback_starters: ContextVar[tuple[str, ...]] = ContextVar("osprotocol_callback_starters", default=())
 """The starters of the run whose callback executes here."""
-given_run_id: ContextVar[str | None] = ContextVar("osprotocol_given_run_id", default=None)
-"""The id of that run, or of the run that has sent this HTTP request."""
-
-
-def calling_run_id() -> str | None:
-    """Return the id of the run on whose behalf this code executes. A run that starts here records it."""
-    here = running.get()
-    return given_run_id.get() if here is None else here.run_id
 
 
 def inherited_starters() -> tuple[str, ...]:
@@ -110,7 +102,6 @@ def for_nobody() -> Variables:
     variables.run(acting.set, None)
     variables.run(running.set, None)
     variables.run(callback_starters.set, ())
-    variables.run(given_run_id.set, None)
     variables.run(given_context.set, None)
     return variables
 

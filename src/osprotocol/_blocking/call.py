@@ -13,11 +13,12 @@ from typing import Any, Final, Generic, TypeVar
 
 from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
+from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.responder import current_prompt
 from osprotocol._foundation.tasks import start_task
 from osprotocol._tracing.contexts import given_context
 from osprotocol._tracing.provider import caller_context
-from osprotocol.engine import acting, callback_starters, given_run_id
+from osprotocol.engine import acting, callback_starters
 from osprotocol.errors import BlockingCallError, EngineClosedError
 from osprotocol.workflow import running
 

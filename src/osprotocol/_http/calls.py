@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
+from osprotocol._client.calling_run import calling_run_id
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.version import __version__
@@ -20,7 +21,6 @@ from osprotocol._http.updates import ANNEX
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
 from osprotocol._values.annex import annex_of, annexes_in
-from osprotocol.engine import calling_run_id
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,

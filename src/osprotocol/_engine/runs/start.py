@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from operator import attrgetter
 from typing import Any
 
+from osprotocol._client.calling_run import calling_run_id
 from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
@@ -35,7 +36,7 @@ from osprotocol._values.annex import LAST
 from osprotocol._values.identity.sets import Reordered, former_of, unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
-from osprotocol.engine import Acting, calling_run_id, inherited_starters
+from osprotocol.engine import Acting, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.workflow import Workflow

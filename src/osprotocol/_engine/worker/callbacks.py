@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Any
 
+from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
@@ -32,7 +33,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.serialization.codec import Codec
-from osprotocol.engine import callback_starters, given_run_id
+from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo

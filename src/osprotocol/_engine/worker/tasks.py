@@ -7,6 +7,7 @@ from collections.abc import Coroutine
 from contextvars import Context
 from typing import Any
 
+from osprotocol._client.calling_run import given_run_id
 from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol._tracing.error_log import ErrorLog
@@ -25,6 +26,7 @@ class BackgroundTasks:
         self._errors = errors
         self._loop = asyncio.get_running_loop()
         self.variables = for_nobody()
+        self.variables.run(given_run_id.set, None)
         self.variables.run(executing_attempt.set, None)
         self.pending: set[asyncio.Task[Any]] = set()
 

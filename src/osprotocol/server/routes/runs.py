@@ -14,11 +14,12 @@ from pydantic import AwareDatetime, BeforeValidator
 from starlette.responses import Response, StreamingResponse
 
 from osprotocol import errors as e
+from osprotocol._client.calling_run import given_run_id
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import check_id, derived_id
 from osprotocol._text.dates import compact_date
 from osprotocol.client import filter_of
-from osprotocol.engine import Filter, Update, given_run_id
+from osprotocol.engine import Filter, Update
 from osprotocol.execution import Execution
 from osprotocol.protocol.events import LogLine, Page, StepRecord
 from osprotocol.protocol.http import (
