@@ -65,7 +65,7 @@ async def a_prune_deletes_started_runs_if_it_is_asked_to(h: Harness) -> None:
 async def a_prune_finds_started_runs_past_deleted_ones(h: Harness) -> None:
     """A run still counts as started after the runs between it and the matching one are deleted."""
     await h.start(chain(h).with_options(labels=ACME), ["start", "start", "start", "wait"])
-    waiting, third, second, _ = (await h.client.runs()).items
+    waiting, third, second = [run async for run in h.client.runs() if not run.labels]
     for run in (second, third):
         await h.client.delete(run.id)
     count, [line] = await erase(h)
