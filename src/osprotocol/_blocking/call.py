@@ -13,6 +13,7 @@ from typing import Any, Final, Generic, TypeVar
 
 from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
+from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.responder import current_prompt
 from osprotocol._foundation.tasks import start_task
 from osprotocol._tracing.contexts import given_context
@@ -23,7 +24,7 @@ from osprotocol.workflow import running
 
 T = TypeVar("T")
 
-PASSED_ON: Final[tuple[ContextVar[Any], ...]] = (running, callback_starters, acting, current_prompt)
+PASSED_ON: Final[tuple[ContextVar[Any], ...]] = (running, callback_starters, given_run_id, acting, current_prompt)
 """The only variables of the caller that a call sees. They say who starts a run, and which prompt is answered."""
 _CHECK_EVERY_S: Final = 1.0
 

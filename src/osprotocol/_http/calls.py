@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
+from osprotocol._client.calling_run import calling_run_id
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.version import __version__
@@ -141,6 +142,8 @@ class Calls:
         """
         headers = {"Content-Type": _JSON, "Idempotency-Key": f"{self._ids.bits(128):032x}"}
         headers |= to_headers(caller_context())
+        if run_id := calling_run_id():
+            headers["OSP-Calling-Run"] = run_id
         return await self._call("POST", path, body=body, headers=headers, token=token, again=True)
 
     async def delete(self, path: str) -> None:

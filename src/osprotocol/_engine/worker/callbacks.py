@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from typing import Any
 
+from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
@@ -111,6 +112,7 @@ class Callbacks:
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
             variables.run(callback_labels.set, state.labels)
+            variables.run(given_run_id.set, state.id)
             variables.run(run_of_callback.set, state)
             if state.trace_context is not None:
                 variables.run(enter_run, state)

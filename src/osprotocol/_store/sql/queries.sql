@@ -198,8 +198,14 @@ SELECT key, id, ended_at FROM runs WHERE key IN (SELECT key FROM family);
 -- name: starts_by
 SELECT value FROM journal WHERE run = ? AND type = 'step.started' AND substr(name, 1, 6) = 'start ';
 
--- name: end_of_run
-SELECT key, ended_at FROM runs WHERE id = ?;
+-- name: seed_of_run
+SELECT seed FROM runs WHERE id = ?;
+
+-- name: seeds_started_in
+SELECT seed FROM runs WHERE started_in = ?;
+
+-- name: move_starts
+UPDATE runs SET started_in = ?2 WHERE started_in = ?1;
 
 -- name: delete_run
 DELETE FROM runs WHERE key = ?;
@@ -261,7 +267,8 @@ FROM audit WHERE detail LIKE '%"textDigest":%' ORDER BY id;
 SELECT count(*) FROM runs WHERE status = 'failed' AND coalesce(successor, '') = '' AND ended_at >= ?;
 
 -- name: count_requests
-SELECT count(*), min(opened_at), count(CASE WHEN expires_at <= ? THEN 1 END) FROM requests WHERE status = 'open';
+SELECT count(*), min(opened_at), count(CASE WHEN expires_at <= ? THEN 1 END) FROM requests
+WHERE status = 'open' AND kind <> 'message';
 
 -- Grouped by an expression, or the database would read all runs in the order of their workflows.
 -- name: count_failed_by_workflow
@@ -269,7 +276,7 @@ SELECT workflow || '', count(*) FROM runs WHERE status = 'failed' AND coalesce(s
 
 -- name: count_requests_by_workflow
 SELECT r.workflow || '', count(*), min(q.opened_at), count(CASE WHEN q.expires_at <= ? THEN 1 END)
-FROM requests q JOIN runs r ON r.key = q.run WHERE q.status = 'open' GROUP BY 1;
+FROM requests q JOIN runs r ON r.key = q.run WHERE q.status = 'open' AND q.kind <> 'message' GROUP BY 1;
 
 -- name: events_with
 SELECT type, name FROM journal WHERE run = (SELECT key FROM runs WHERE id = ?) AND value LIKE ?;
@@ -279,14 +286,16 @@ SELECT (SELECT id FROM workers WHERE key = r.owner), r.workflow FROM runs r WHER
 
 -- name: newest_waits
 SELECT r.workflow, (q.closed_at - q.opened_at) / 1000 FROM requests q JOIN runs r ON r.key = q.run
-WHERE q.status IN ('approved', 'rejected', 'answered') ORDER BY q.key DESC LIMIT ?;
+WHERE q.kind <> 'message' AND q.closed_at IS NOT NULL
+AND q.status IN ('approved', 'rejected', 'answered') ORDER BY q.key DESC LIMIT ?;
 
 -- name: newest_decisions
 SELECT r.workflow, q.status, q.closed_at - q.opened_at FROM requests q JOIN runs r ON r.key = q.run
-WHERE q.status IN ('approved', 'rejected', 'answered', 'expired') ORDER BY q.key DESC LIMIT ?;
+WHERE q.kind <> 'message' AND q.closed_at IS NOT NULL
+AND q.status IN ('approved', 'rejected', 'answered', 'expired') ORDER BY q.key DESC LIMIT ?;
 
 -- name: count_late
-SELECT count(*) FROM requests WHERE status = 'open' AND ?1 - opened_at > expires_at - ?1;
+SELECT count(*) FROM requests WHERE status = 'open' AND kind <> 'message' AND ?1 - opened_at > expires_at - ?1;
 
 -- name: newest_lengths
 SELECT workflow, (ended_at - started_at) / 1000 FROM (
@@ -486,8 +495,9 @@ DELETE FROM taken WHERE run = ?;
 SELECT key FROM messages WHERE sent_as IN (?1, ?2) AND topic || '' = ?3 AND event < ?4;
 
 -- The row stays until it expires, so that SQLite gives no key twice. Its event is before the scope of every run.
+-- A shared message keeps its id, or other runs would receive a repetition.
 -- name: erase_message
-UPDATE messages SET value = 'null', answer = NULL, event = -1 WHERE key = ?;
+UPDATE messages SET value = 'null', answer = NULL, sent_as = CASE WHEN is_shared = 1 THEN sent_as END, event = -1 WHERE key = ?;
 
 -- name: withdraw_message
 UPDATE messages SET value = 'null', answer = NULL, sent_as = NULL, event = -1 WHERE key = ?;
@@ -550,7 +560,8 @@ UPDATE runs SET origin = ?2 WHERE key = ?1;
 SELECT key, id, origin FROM runs WHERE seed = ? AND origin IS NOT NULL;
 
 -- name: runs_from_or_of_seed
-SELECT key FROM runs WHERE id = ?1 UNION ALL SELECT key FROM runs WHERE seed = ?1 AND origin IS NOT NULL;
+SELECT key, id, ended_at, parent FROM runs WHERE id = ?1
+UNION ALL SELECT key, id, ended_at, parent FROM runs WHERE seed = ?1 AND origin IS NOT NULL;
 
 -- name: find_schedule
 SELECT {schedules_read} FROM schedules WHERE name = ?;
