@@ -300,7 +300,7 @@ async def test_a_database_that_is_locked_is_a_problem(tmp_path: Path, monkeypatc
         assert await engine.problems() == []
 
 
-async def test_messages_do_not_count_as_requests_to_people(tmp_path: Path) -> None:
+async def test_messages_do_not_count_as_answers_of_people(tmp_path: Path) -> None:
     @workflow(name="counting.listens")
     async def listens(ctx: Context) -> None:
         for _ in range(2):
@@ -310,5 +310,5 @@ async def test_messages_do_not_count_as_requests_to_people(tmp_path: Path) -> No
         await (await client.start(listens)).send("note", 1)
         await clock.advance(2 * HOUR)
         found = await counted(engine)
-        assert (found.median_wait_ms, found.open_requests, found.oldest_request_at) == (None, 0, None)
-        assert count_decisions(engine.store.here, engine.clock.now()) == ({}, 0)
+        assert (found.median_wait_ms, found.open_requests) == (None, 1)
+        assert count_decisions(engine.store.here, engine.clock.now()) == ({}, 1)

@@ -267,8 +267,7 @@ FROM audit WHERE detail LIKE '%"textDigest":%' ORDER BY id;
 SELECT count(*) FROM runs WHERE status = 'failed' AND coalesce(successor, '') = '' AND ended_at >= ?;
 
 -- name: count_requests
-SELECT count(*), min(opened_at), count(CASE WHEN expires_at <= ? THEN 1 END) FROM requests
-WHERE status = 'open' AND kind <> 'message';
+SELECT count(*), min(opened_at), count(CASE WHEN expires_at <= ? THEN 1 END) FROM requests WHERE status = 'open';
 
 -- Grouped by an expression, or the database would read all runs in the order of their workflows.
 -- name: count_failed_by_workflow
@@ -276,7 +275,7 @@ SELECT workflow || '', count(*) FROM runs WHERE status = 'failed' AND coalesce(s
 
 -- name: count_requests_by_workflow
 SELECT r.workflow || '', count(*), min(q.opened_at), count(CASE WHEN q.expires_at <= ? THEN 1 END)
-FROM requests q JOIN runs r ON r.key = q.run WHERE q.status = 'open' AND q.kind <> 'message' GROUP BY 1;
+FROM requests q JOIN runs r ON r.key = q.run WHERE q.status = 'open' GROUP BY 1;
 
 -- name: events_with
 SELECT type, name FROM journal WHERE run = (SELECT key FROM runs WHERE id = ?) AND value LIKE ?;
@@ -295,7 +294,7 @@ WHERE q.kind <> 'message' AND q.closed_at IS NOT NULL
 AND q.status IN ('approved', 'rejected', 'answered', 'expired') ORDER BY q.key DESC LIMIT ?;
 
 -- name: count_late
-SELECT count(*) FROM requests WHERE status = 'open' AND kind <> 'message' AND ?1 - opened_at > expires_at - ?1;
+SELECT count(*) FROM requests WHERE status = 'open' AND ?1 - opened_at > expires_at - ?1;
 
 -- name: newest_lengths
 SELECT workflow, (ended_at - started_at) / 1000 FROM (
