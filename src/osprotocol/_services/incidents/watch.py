@@ -39,7 +39,7 @@ class IncidentWatch:
             return False
         self._checked_at, self.due_at, self._incidents = now, now + _INTERVAL_US, {}
         found: dict[str, Sequence[Incident]] = {}
-        survey = await take_survey(database, is_thorough=True)
+        survey = await take_survey(database)
         self.due_at = max(self.due_at, now + _PAUSE_PER_CHECK * (database.clock.now() - now))
         for one in recipients.problem_destinations:
             user = recipients.user_of(one.owner)
