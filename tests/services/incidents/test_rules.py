@@ -117,3 +117,8 @@ def test_a_webhook_is_a_warning_while_messages_wait(state, text, severity):
     webhook = WebhookInfo(name="crm", url="", events=(), private=False, created_at=NOW, failed=failed, **state)
     [found] = find_incidents(survey(webhooks=[webhook]))
     assert (text in found.summary, found.severity) == (True, severity)
+
+
+def test_a_queue_without_a_worker_explains_the_schedules_of_all_its_workflows():
+    lanes = [QueueHealth(workflow=name, queue="default", ready=1) for name in ("mail", "pay")]
+    assert kinds(Survey(NOW, lanes, [], schedules=[OVERDUE])) == [("no-worker", "critical", "schedule")]

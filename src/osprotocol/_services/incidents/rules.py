@@ -122,10 +122,12 @@ def _without_worker(survey: Survey) -> Iterator[Incident]:
         is_empty = survey.workers is not None and lane.queue not in survey.served_queues
         return f"queue {lane.queue}" if lane.is_queue_unserved or is_empty else f"workflow {lane.workflow}"
 
-    waiting = (one for one in survey.queues if not one.pauses and (one.unserved or _ready_runs(one, survey)))
+    waiting = (one for one in survey.queues if not one.pauses and (one.unserved or one.ready))
     for subject, lanes in _grouped((one for one in waiting if _lacks_worker(one, survey)), subject_of).items():
         names, queue = tuple(dict.fromkeys(one.workflow for one in lanes)), lanes[0].queue
         runs = sum(max(one.unserved, _ready_runs(one, survey)) for one in lanes)
+        if not runs:
+            continue  # only ticks, which their schedules report
         is_due, verb = any(one.ready for one in lanes), "serves" if subject.startswith("queue ") else "has"
         yield Incident(
             "no-worker", subject, runs, _before(survey, max(one.oldest_wait_ms for one in lanes)) if is_due else None,
