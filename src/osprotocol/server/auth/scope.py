@@ -72,14 +72,19 @@ class Scope:
 
     async def event(self, event: Event) -> Event:
         """Return an event that reveals only the status of a child in a hidden workflow."""
-        name, data = await self._name_and_data(event)
-        if name is event.name and data is event.data:
+        if not self._is_limited or not may_reference_other_runs(event.type):
+            return event
+        given = event.data if isinstance(event.data, dict) else {}
+        name, data = await self._name_and_data(event.type, event.name, given)
+        if name is event.name and data is given:
             return event
         return event.model_copy(update={"name": name, "data": data, "large": None})
 
     async def head(self, head: EventHead) -> EventHead:
         """Filter an event head like `event`."""
-        name, data = await self._name_and_data(head)
+        if not self._is_limited or not may_reference_other_runs(head.type):
+            return head
+        name, data = await self._name_and_data(head.type, head.name, head.data)
         return head if name is head.name and data is head.data else head._replace(name=name, data=data)
 
     def step(self, step: StepRecord) -> StepRecord:
@@ -114,16 +119,15 @@ class Scope:
             return value
         return value | changes if isinstance(value, dict) else value.model_copy(update=changes)
 
-    async def _name_and_data(self, event: Event | EventHead) -> tuple[str | None, Any]:
-        name, data = event.name, event.data
-        if self._is_limited and event.type in _OF_STARTS:
-            return (START_STEP + OTHER_WORKFLOW, None) if self._starts_hidden_run(name) else (name, data)
-        if not self._is_limited or not may_reference_other_runs(event.type) or not isinstance(data, dict):
-            return name, data
-        if event.type in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):
+    async def _name_and_data(
+        self, kind: str, name: str | None, data: dict[str, Any]
+    ) -> tuple[str | None, dict[str, Any]]:
+        if kind in _OF_STARTS:
+            return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
+        if kind in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):
             kept = {key: data[key] for key in ("status", "startedAt") if key in data}
             return OTHER_WORKFLOW, kept | ({"error": _OTHER_ERROR} if data.get("error") else {})
-        if event.type not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
+        if kind not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
             data = {key: value for key, value in data.items() if key != "runId"}
         return name, self._scrub(data)
 
