@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import sys
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
@@ -12,12 +13,26 @@ from typing import Any, TextIO
 from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol._foundation.invisible import escape_invisible, replace_invisible
 from osprotocol._text.format import duration_parts
+from osprotocol._values.redaction import MASK
 from osprotocol.protocol._wire import Wire
 
 _SHORT = 60
+_URL_PASSWORD = re.compile(r"""(://[^\s/:?#"<>]{0,200}:)(?!(?:PASSWORD|\*+)@)[^\s/?"<>]+(?=@)""")
+"""``PASSWORD`` is the placeholder in our own advice."""
 
 log_line: Callable[[str, int], None] | None = None
 """Set while the log is JSON: writes a message with a level."""
+
+
+class Exact(str):
+    """Output that keeps the passwords in its URLs: data for programs, and what a person is asked to approve."""
+
+    __slots__ = ()
+
+
+def for_terminal(text: str) -> str:
+    """What is printed of a text: `clean` lines, without the passwords in URLs unless it is `Exact`."""
+    return clean(text if isinstance(text, Exact) else _URL_PASSWORD.sub(rf"\1{MASK}", text), lines=True)
 
 
 def clean(text: object, *, lines: bool = False) -> str:
@@ -33,7 +48,7 @@ def clean(text: object, *, lines: bool = False) -> str:
 def to_json(value: Any) -> str:
     """One line of JSON. What `clean` escapes is escaped here too, in JSON's own way, so it stays the same JSON."""
     text = json.dumps(value.to_wire() if isinstance(value, Wire) else value, ensure_ascii=False, allow_nan=False)
-    return replace_invisible(text, lambda character: json.dumps(character)[1:-1])
+    return Exact(replace_invisible(text, lambda character: json.dumps(character)[1:-1]))
 
 
 def pretty(value: Any) -> str:
@@ -43,9 +58,14 @@ def pretty(value: Any) -> str:
     return clean(json.dumps(value, ensure_ascii=False, indent=2), lines=True)
 
 
+def write_value(value: Any) -> None:
+    """A value alone, on standard output. A pipe gets it exactly, because a program may read it."""
+    write(pretty(value) if on_terminal() else Exact(pretty(value)))
+
+
 def short(text: object, characters: int = _SHORT) -> str:
     """The first line of a text, cleaned and cut."""
-    line = clean(str(text).strip().split("\n", 1)[0])
+    line = for_terminal(clean(str(text).strip().split("\n", 1)[0]))
     return line if len(line) <= characters else line[: characters - 1] + "…"
 
 
@@ -54,17 +74,17 @@ def say(text: str, level: int = logging.INFO) -> None:
     if log_line is not None:
         log_line(text, level)
     elif sys.stderr is not None:  # closed: print(file=None) would write it among the data
-        print(clean(text, lines=True), file=sys.stderr, flush=True)
+        print(for_terminal(text), file=sys.stderr, flush=True)
 
 
 def write(text: str) -> None:
     """A line of data, on standard output, at once."""
-    print(clean(text, lines=True), flush=True)
+    print(for_terminal(text), flush=True)
 
 
 def write_piece(text: str) -> None:
     """Data that goes on in the same line, on standard output, at once."""
-    print(clean(text, lines=True), end="", flush=True)
+    print(for_terminal(text), end="", flush=True)
 
 
 def is_terminal(stream: TextIO | None) -> bool:
@@ -95,7 +115,7 @@ def write_table(titles: Sequence[str], rows: Sequence[Sequence[object]], nothing
     for number, title in enumerate(titles):
         table.add_column(title, no_wrap=number == 0, overflow="fold")
     for row in cells:
-        table.add_row(*(Text(cell) for cell in row))
+        table.add_row(*(Text(for_terminal(cell)) for cell in row))
     Console().print(table)
 
 

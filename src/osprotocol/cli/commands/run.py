@@ -22,7 +22,7 @@ from osprotocol.cli.interactive.forms import InputEndedError, ask_missing
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import BackgroundLogHandler
-from osprotocol.cli.output import clean, pretty, say, to_json, write
+from osprotocol.cli.output import clean, say, to_json, write, write_value
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflow
@@ -236,4 +236,4 @@ async def _print_result(session: Session, workflow: Workflow[..., Any], executio
     elif error is not None:
         say(f"osp: {clean(error)}")
     elif result is not None:
-        write(pretty(result))
+        write_value(result)

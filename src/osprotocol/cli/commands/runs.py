@@ -43,6 +43,7 @@ from osprotocol.cli.output import (
     when,
     write,
     write_table,
+    write_value,
 )
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
@@ -192,14 +193,14 @@ async def show(
         if request is not None:
             if value is not None:
                 found = await _full_answer(execution, request, value)
-                write(to_json(found) if session.json else pretty(found))
+                write(to_json(found)) if session.json else write_value(found)
             else:
                 write(to_json(request)) if session.json else _write_request(request)
             return
         engine = engine_of(client)
         if value is not None:
             found = await _full_value(engine, execution, value)
-            write(to_json(found) if session.json else pretty(found))
+            write(to_json(found)) if session.json else write_value(found)
             return
         run = execution.snapshot
         steps = await (execution.steps() if session.json else engine.steps(execution.id))

@@ -7,7 +7,7 @@ from textwrap import indent
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._text.status import state_text
-from osprotocol.cli.output import clean, duration, on_terminal, say, so_far
+from osprotocol.cli.output import clean, duration, for_terminal, on_terminal, say, so_far
 from osprotocol.protocol.events import LogLine, StepRecord
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
 
@@ -85,7 +85,7 @@ class Bar(Display):
         else:
             from rich.text import Text
 
-            self._progress.console.print(Text(log_text(line)))
+            self._progress.console.print(Text(for_terminal(log_text(line))))
 
     def hide(self) -> None:
         """Remove the bar and restore the cursor."""
@@ -114,7 +114,7 @@ def _new_progress() -> Progress:
 
 def bar_text(run: RunSnapshot) -> str:
     """Return the description in front of the bar."""
-    message = clean(run.progress.message or "")[:60]
+    message = for_terminal(clean(run.progress.message or ""))[:60]
     return f"{run.workflow} {state_text(run)}{f': {message}' if message else ''}"
 
 
@@ -142,7 +142,7 @@ def progress_text(progress: ExecutionProgress | None) -> str:
     """Return progress as `` 2/3 writing``; empty if there is none."""
     if progress is None:
         return ""
-    parts = [count_text(progress), clean(progress.message or "")]
+    parts = [count_text(progress), for_terminal(clean(progress.message or ""))]
     return "".join(f" {part}" for part in parts if part)
 
 

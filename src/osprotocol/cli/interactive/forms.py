@@ -13,7 +13,7 @@ from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.schemas.reader import Schema, plain_schema
 from osprotocol.cli.interactive.changes import ask_changes
 from osprotocol.cli.interactive.terminal import Terminal
-from osprotocol.cli.output import clean, pretty, say, short, when
+from osprotocol.cli.output import Exact, clean, pretty, say, short, when
 from osprotocol.cli.values import typed_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
@@ -151,7 +151,7 @@ def show_payload(payload: Any, request_id: str) -> None:
             lines += [f"{clean(name)}:"] if name else []
             lines += [f"  {line}" for line in text]
     for line in lines[:_MAX_PAYLOAD_LINES]:
-        say(f"  | {line}")
+        say(Exact(f"  | {line}"))
     if len(lines) > _MAX_PAYLOAD_LINES:
         say(f"  | ... {len(lines) - _MAX_PAYLOAD_LINES} more lines; 'osp show {request_id}' prints all")
     if has_files:
