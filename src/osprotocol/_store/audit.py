@@ -13,7 +13,7 @@ from osprotocol._lifecycle.edits import payload_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._text.changes import changes_between
 from osprotocol._values.json import decode, decode_or, encode
-from osprotocol._values.redaction import with_secrets_of
+from osprotocol._values.redaction import with_marks
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import AuditEntry
@@ -108,7 +108,7 @@ def _edit(command: c.Command, request: RequestState | None, before: RunState | N
     changes = changes_between(
         decode(payload_of(earlier)),
         decode(payload_of(request)),
-        with_secrets_of(request.payload, decode(request.schema)),
+        with_marks(decode(request.schema), request.payload, earlier.answer, request.answer),
     )
     named = [{"field": one.field, "from": one.old, "to": one.new} for one in changes[:_CHANGES]]
     more = {"moreChanges": len(changes) - _CHANGES} if len(changes) > _CHANGES else {}

@@ -109,12 +109,12 @@ def annexes_in(body: bytes, name: str) -> tuple[str, list[str]]:
     """The annexes in a valid JSON object: that of one field, and if the field is a list, that of each item."""
     if _MARK_BYTES not in body:
         return "", []
-    parts = _parts(body.decode())
+    parts = split_json(body.decode())
     field = next((part for key, part in zip(parts[::2], parts[1::2], strict=True) if json.loads(key) == name), "")
-    return annex_of(field), [annex_of(item) for item in _parts(field)] if field.startswith("[") else []
+    return annex_of(field), [annex_of(item) for item in split_json(field)] if field.startswith("[") else []
 
 
-def _parts(text: str) -> list[str]:
+def split_json(text: str) -> list[str]:
     """The items of a list, or the keys and values of an object, each with the whitespace after it."""
     found, at = list[str](), len(text) - len(text.lstrip()) + 1
     while True:

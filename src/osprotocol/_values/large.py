@@ -16,6 +16,7 @@ from pydantic_core import from_json
 
 from osprotocol._values.annex import annex_of
 from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.redaction import hide, mark_of
 
 LARGE_BYTES: Final = 65_536
 """Longer JSON is stored once, however many records refer to it."""
@@ -42,8 +43,8 @@ def with_loaded_value(text: str, data: bytes) -> Large:
 
 
 def placeholder_for(data: bytes) -> Large:
-    """Return the placeholder for a value's JSON, with that JSON attached."""
-    return with_loaded_value(text_of(digest(data), len(data), preview_of(data)), data)
+    """Return the placeholder for a value's JSON, with that JSON attached. Its preview has no declared secret."""
+    return with_loaded_value(text_of(digest(data), len(data), hide(preview_of(data), mark_of(data))), data)
 
 
 def is_large(text: str) -> bool:

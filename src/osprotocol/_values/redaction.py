@@ -18,12 +18,13 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.annex import notes_in
+from osprotocol._values.annex import annex_for, notes_in
 from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
 
 MASK = "[redacted]"
 SECRETS = "secrets"
-"""The note in the annex of a payload that marks its declared secrets."""
+"""The mark: the note in the annex of a value that says where its declared secrets are, as a JSON Schema."""
+ALL_SECRET: Schema = {"writeOnly": True}
 
 # Texts are untrusted and can be long. A repeating pattern can start at only one position in a word, so a search
 # takes linear time.
@@ -94,18 +95,46 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
     return _redact(value, fully, schemas_at(schema) if fully and schema else [], schema or {}, 0)
 
 
-def with_secrets_of(payload: str | None, schema: dict[str, Any] | None) -> dict[str, Any] | None:
-    """Return the schema for redacting a request: its own, with the secrets that its stored payload marks."""
-    secrets, own = notes_in(payload or "").get(SECRETS), schema or {}
-    return own | {"allOf": [*own.get("allOf", ()), secrets]} if secrets else schema
+def with_mark(text: str, mark: Schema | None) -> str:
+    """Return the JSON of a value with this mark in its annex."""
+    return text.rstrip() + annex_for(notes_in(text) | {SECRETS: mark}) if mark else text
+
+
+def mark_of(text: str | bytes | None) -> Schema | None:
+    """Return the mark of a stored value. If it is damaged, all of the value is secret."""
+    try:
+        mark = notes_in(text or "").get(SECRETS)
+    except ValueError:
+        return ALL_SECRET
+    return mark if isinstance(mark, dict | None) else ALL_SECRET
+
+
+def with_marks(schema: dict[str, Any] | None, *texts: str | None) -> dict[str, Any] | None:
+    """Return a schema that also has the secrets which any of these stored values marks."""
+    own = schema or {}
+    marks = {repr(one): one for mark in map(mark_of, texts) if mark for one in schemas_at(mark) if [*one] != ["allOf"]}
+    return own | {"allOf": [*own.get("allOf", ()), *marks.values()]} if marks else schema
+
+
+def hide(value: Any, schema: Schema | None, branches: list[Schema] | None = None) -> Any:
+    """Return a JSON value without what a schema or mark declares as secret. Unlike `redact`, it hides nothing else."""
+    if not schema or value is None or branches == []:
+        return value
+    if is_declared_secret(branches := branches or schemas_at(schema)):
+        return MASK
+    if isinstance(value, dict):
+        return {key: hide(one, schema, child_branches(branches, key, schema)) for key, one in value.items()}
+    if isinstance(value, list):
+        return [hide(one, schema, child_branches(branches, at, schema)) for at, one in enumerate(value)]
+    return value
 
 
 def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = None) -> bytes:
-    """Like `redact`, for JSON text; return the same bytes if there are no secrets."""
+    """Like `redact`, for JSON text, which may have a mark; return the same bytes if there are no secrets."""
     if not fully and _TOKEN.search(data.decode("utf-8", "replace")) is None:
         return data
     value = from_json(data)
-    clean = redact(value, fully=fully, schema=schema)
+    clean = redact(hide(value, mark_of(data)) if fully else value, fully=fully, schema=schema)
     return data if clean is value else to_json(clean)
 
 

@@ -13,7 +13,7 @@ from osprotocol.protocol.snapshot import ErrorInfo
 
 Holder = TypeVar("Holder", Event, StepRecord, Request)
 
-_VALUE_FIELDS = ("input", "result", "value")
+VALUE_FIELDS = ("input", "result", "value")
 
 
 def whole_bytes(holder: Holder) -> int:
@@ -34,7 +34,7 @@ def with_value(holder: Holder, value: Any) -> Holder:
 
 def _replaced(record: dict[str, Any], value: Any) -> dict[str, Any]:
     """A record with its value. What was redacted as a whole stays redacted."""
-    return {name: value if name in _VALUE_FIELDS and shown != MASK else shown for name, shown in record.items()}
+    return {name: value if name in VALUE_FIELDS and shown != MASK else shown for name, shown in record.items()}
 
 
 def with_damage(holder: Holder, damage: CorruptDatabaseError) -> Holder:

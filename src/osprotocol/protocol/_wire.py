@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar, Self
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, PlainSerializer
 
 from osprotocol._foundation.clock import from_datetime, to_iso
+from osprotocol._values.annex import annex_of
 from osprotocol.protocol._camel import to_camel
 
 Instant = Annotated[
@@ -40,6 +41,15 @@ class Wire(BaseModel):
         arbitrary_types_allowed=True,
         defer_build=True,
     )
+
+    _annexes: ClassVar[tuple[str, ...]] = ()
+    """Of the stored values that it shows, for their secrets. Copies keep them; JSON and `==` ignore them."""
+
+    def _with_annex_of(self, text: str | bytes | None) -> Self:
+        """Give a new model the annex of a stored value, or of a record's last field, and return that model."""
+        if annex := annex_of(text.removesuffix("}") if isinstance(text, str) else text):
+            vars(self)["_annexes"] = (*self._annexes, annex)
+        return self
 
     def to_wire(self) -> dict[str, Any]:
         """The protocol's JSON form as Python data."""

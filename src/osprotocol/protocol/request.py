@@ -8,7 +8,7 @@ from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
 from osprotocol._values.attachments import Attachment, attachments_in
-from osprotocol._values.redaction import with_secrets_of
+from osprotocol._values.redaction import with_marks
 from osprotocol.documents import File
 from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
 from osprotocol.protocol._wire import Instant, Wire
@@ -142,12 +142,10 @@ class Request(Wire):
     """Of the answer to a gate, or of its payload."""
     _editable_annex: str = PrivateAttr(default="")
     """Of a payload that approvers may change, for its form."""
-    _asked_annex: str = PrivateAttr(default="")
-    """Of the payload as the run gave it, for its secrets."""
 
     @property
     def _redaction_schema(self) -> dict[str, Any] | None:
-        return with_secrets_of(self._asked_annex, self.schema_)
+        return with_marks(self.schema_, *self._annexes)
 
     @property
     def seen(self) -> str:

@@ -13,13 +13,14 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
-from osprotocol._values.redaction import MASK, redact
+from osprotocol._values.redaction import MASK, hide, mark_of, redact
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.workflow import Workflow, known_workflows
 
 SECRETS_OF = "secrets of "
-"""With a workflow's name, the setting in which workers store `secret_schema` for processes without its code."""
+"""With a workflow's name, the setting in which workers store `secret_schema` for inputs that have no mark."""
 _READ_CHARACTERS = 2_000
+_START_AND_ANNEX = _READ_CHARACTERS, " \t"
 _EXCERPT_CHARACTERS, _VALUE_CHARACTERS = 120, 48
 _PUNCTUATION = "\"'#,:{}"
 """Ignored around a searched word, so that ``#4711`` and pasted JSON find their run."""
@@ -57,7 +58,7 @@ class Arguments:
         try:
             if large := large_value_in(text):
                 text = reader.value(large[0]).decode()
-            value = from_json(text) if self.fragment in text.lower() else None
+            value = hide(from_json(text), mark_of(text)) if self.fragment in text.lower() else None
         except (CorruptDatabaseError, ValueError):
             return False
         pairs = _leaves(self._redacted(reader, workflow, value))
@@ -67,11 +68,12 @@ class Arguments:
     def excerpts(self, reader: Reader, runs: Sequence[tuple[int, str]]) -> list[str]:
         """Return one line for each run, given by key and workflow."""
         schemas = (("find_setting", (SECRETS_OF + workflow,)) for _, workflow in runs)
-        reader.fetch([*schemas, *(("start_of_input", (key, _READ_CHARACTERS)) for key, _ in runs)])
+        reader.fetch([*schemas, *(("start_of_input", (key, *_START_AND_ANNEX)) for key, _ in runs)])
         return [self._excerpt(reader, *run) for run in runs]
 
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
-        value = _beginning(scalar(reader.rows_for_display("start_of_input", (key, _READ_CHARACTERS))) or "null")
+        text, annex = (reader.rows_for_display("start_of_input", (key, *_START_AND_ANNEX)) or [(None, None)])[0]
+        value = hide(_beginning(text or "null"), mark_of(annex))
         pairs = list(_leaves(self._redacted(reader, workflow, value)))
         for word in self._words:
             pairs.sort(key=lambda pair: word not in pair[1].lower())

@@ -145,7 +145,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         data = {**(data or {}), "startedAt": to_iso(event.started_at)}
     if event.title is not None:
         data = {**(data or {}), "title": event.title}
-    return wire.Event(
+    shown = wire.Event(
         run_id=run_id,
         number=event.number,
         cursor=cursor,
@@ -157,6 +157,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
         data=data,
         large=large,
     )
+    return shown._with_annex_of(event.value) if "\t" in (event.value or "") else shown  # saves a call for most events
 
 
 def log_lines(reader: Reader, key: int, after: int, limit: int) -> list[wire.LogLine]:

@@ -13,7 +13,9 @@ from osprotocol._runtime.core.pools.parts import NUMBERS, LiveParts
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Need, Reader
 from osprotocol._store.reader_pool import ReaderPool
+from osprotocol._values.annex import split_json
 from osprotocol._values.json import decode
+from osprotocol._values.redaction import hide, mark_of
 from osprotocol.engine import Listener, Update
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
@@ -23,6 +25,12 @@ T = TypeVar("T")
 _ROWS_AT_ONCE = 100
 _SOON_S = 0.05
 _LATER_S = 0.2
+
+
+def parts_in(data: str, fully: bool | None) -> list[Any]:
+    """Return the parts in a stored list; with `fully`, without the secrets that each one marks."""
+    parts: list[Any] = decode(data)
+    return list(map(hide, parts, map(mark_of, split_json(data)))) if fully and "\t" in data else parts
 
 
 class RunFollower(ABC, Generic[T]):
@@ -96,9 +104,9 @@ class RunFollower(ABC, Generic[T]):
 class PartsReader(RunFollower[Part]):
     """Reads parts from its own cursor. Nothing is retained for it, so a late reader misses the oldest parts."""
 
-    def __init__(self, run: RunState) -> None:
+    def __init__(self, run: RunState, *, fully: bool = False) -> None:
         super().__init__(run)
-        self._last = 0
+        self._last, self._fully = 0, fully
         self._ended_before: dict[str, int] | None = None
         self._open: dict[str, tuple[Part, int]] = {}
 
@@ -120,7 +128,7 @@ class PartsReader(RunFollower[Part]):
     def _take(self, number: int, key: str, step: str, attempt: int, sent_before: int, data: str | None) -> list[Part]:
         """Return the parts in a row, and advance the cursor."""
         assert self._ended_before is not None
-        values: list[Any] = [] if data is None else decode(data)
+        values = [] if data is None else parts_in(data, self._fully)
         self._last = number + max(len(values) - 1, 0)
         if number <= self._ended_before.get(key, 0) or data == "[]":
             return []

@@ -53,7 +53,7 @@ def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
         paused_by=schedule.paused_by,
         created_at=to_datetime(schedule.created_at),
-    )
+    )._with_annex_of(schedule.input)
 
 
 def _problem(reader: Reader, schedule: Schedule, error: str | None, *, is_overdue: bool) -> str | None:

@@ -100,7 +100,7 @@ def with_whole_value(reader: Reader, holder: Holder) -> Holder:
     """Return an event, step or request with its large value instead of the preview."""
     assert holder.large is not None, "only for holders of a large value"
     try:
-        return with_value(holder, decode(reader.value(holder.large.digest)))
+        return with_value(holder, decode(data := reader.value(holder.large.digest)))._with_annex_of(data)
     except CorruptDatabaseError as damage:
         return with_damage(holder, damage)
 

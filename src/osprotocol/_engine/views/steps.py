@@ -140,7 +140,7 @@ def _ended(record: StepRecord, event: Event) -> StepRecord:
             "error": error,
             "attempts": attempts,
         }
-    )
+    )._with_annex_of(event.value)
 
 
 def read_steps(reader: Reader, run: RunState) -> StepRecords:

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from osprotocol._engine.views.events import shown_event
-from osprotocol._engine.views.parts import RunFollower
+from osprotocol._engine.views.parts import RunFollower, parts_in
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import NO_TRY, NUMBERS
 from osprotocol._store.interface import Reader
@@ -160,7 +160,7 @@ class StreamReader(RunFollower[StreamItem | Event]):
             elif latest.redactor is not None:
                 latest.skipped.append(segment.data)
         elif segment.data is not None:
-            for number, value in enumerate(decode(segment.data), first):
+            for number, value in enumerate(parts_in(segment.data, self._fully), first):
                 if number > read:  # compaction may have merged it with parts that were read before
                     yield from self._item(segment, number, _PART, self._visible(latest, value))
         elif held_back := self._visible(latest, "\n")[:-1]:
@@ -171,7 +171,8 @@ class StreamReader(RunFollower[StreamItem | Event]):
         if latest.redactor is None:
             return value
         if latest.skipped:
-            texts = [one for data in latest.skipped for one in decode(data) if one and isinstance(one, str)]
+            parts = (one for data in latest.skipped for one in parts_in(data, self._fully))
+            texts = [one for one in parts if one and isinstance(one, str)]
             for text in ("".join(texts[:-_EXACT_PIECES]), *texts[-_EXACT_PIECES:]):
                 latest.redactor.add(text)
             latest.skipped.clear()

@@ -25,16 +25,17 @@ from osprotocol._runtime.records import MARK, WHOLE
 from osprotocol._text.titles import Title
 from osprotocol._values.identity.bulk_content import WholeContent
 from osprotocol._values.identity.content import as_json, plain
-from osprotocol._values.inspection.annotations import parameters_of
+from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol._values.inspection.columns import MANY, IrregularError, flat
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import redact
+from osprotocol._values.redaction import MASK, hide, is_declared_secret, redact
+from osprotocol._values.schemas.reader import schemas_at
 from osprotocol._values.serialization.compiled_type import compiled_type
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
-from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets
+from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets, secrets_of_type
 from osprotocol.errors import InvalidValueError
 
 _NAME, _PART = 5, 11
@@ -277,13 +278,17 @@ def _names_of(function: Callable[..., Any]) -> tuple[str, ...]:
 
 
 def named(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]:
-    """The same parts as the function's author knows them: ``order.amount`` for ``0.amount``."""
-    names = _names_of(function)
+    """The same parts by name, ``order.amount`` for ``0.amount``, without the secrets that parameters declare."""
+    names, annotations = _names_of(function), Annotations(function)
     found = {}
     for path, value in parts.items():
-        first = path.partition(".")[0].partition("[")[0]
-        is_known = first.isdigit() and int(first) < len(names)
-        found[names[int(first)] + path[len(first) :] if is_known else path] = value
+        first, *inner = path.partition("[")[0].split(".")
+        name = names[int(first)] if first.isdigit() and int(first) < len(names) else first
+        kind = annotations.resolvable(name).get(name, Any)
+        schema = schema_with_secrets(kind) if isinstance(kind, type) else secrets_of_type(kind)
+        is_secret = schema and any(is_declared_secret(schemas_at(schema, inner[:at])) for at in range(len(inner)))
+        shown = MASK if is_secret else hide(value, schema, schemas_at(schema or {}, inner))
+        found[name + path[len(first) :]] = shown
     return found
 
 

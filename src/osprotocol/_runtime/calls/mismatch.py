@@ -15,7 +15,7 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
-from osprotocol._values.redaction import redact
+from osprotocol._values.redaction import hide, mark_of, redact
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.large import preview
 
@@ -116,7 +116,7 @@ def difference_of(
     # A secret that is passed to a step is written nowhere.
     values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
-        values["result"] = preview(recorded.completed.value)[0]
+        values["result"] = hide(preview(recorded.completed.value)[0], mark_of(recorded.completed.value))
     accept, edit = None, None
     if _can_substitute(recorded, asked, load_large) and not is_still_called(recorded, asked, caller):
         accept, edit = (asked.name, asked.digest), None if asked.kind == "request" else edit_of(recorded, asked)
@@ -197,7 +197,7 @@ def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str,
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
     if outcome is not None:
         payload["accept"] = {"name": recorded.name, "digest": recorded.digest}
-        result = preview(outcome.value)[0] if outcome.type == "step.completed" else None
+        result = hide(preview(outcome.value)[0], mark_of(outcome.value)) if outcome.type == "step.completed" else None
         if result is not None and len(encode(result)) <= SHOWN_CHARACTERS:
             payload["result"] = result
     return prompt, payload

@@ -46,7 +46,9 @@ from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._values.annex import LAST, PROVENANCE, annex_of_field, notes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
+from osprotocol._values.redaction import ALL_SECRET, with_mark
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.declared_secrets import marked, secrets_of_type
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol.errors import (
     FencedError,
@@ -539,7 +541,8 @@ async def ask_attention(
 
     Return None to execute it, the JSON of a substitute result, or `ACCEPT` and the digest of a reusable record.
     """
-    text, is_cleanup = encode(payload), attempt.cancellation.is_delivered
+    secrets, is_cleanup = secrets_of_type(result.annotation), attempt.cancellation.is_delivered
+    text = with_mark(encode(payload), secrets and {"properties": {"value": ALL_SECRET}})  # it covers the answer too
     wait = Wait()
 
     def begin(transaction: Transaction) -> Any:
@@ -558,7 +561,8 @@ async def ask_attention(
         if action == "skip":
             try:
                 value = encode(answer["value"]) + annex_of_field(request.answer or "", "value")
-                result.load(value)
+                loaded = result.load(value)
+                value = marked(value, loaded, secrets) if secrets else value
                 _require_format(attempt, result, value)
             except InvalidValueError as error:
                 attempt.residence.activate()

@@ -53,7 +53,8 @@ WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
 SELECT value FROM journal WHERE run = ? AND number = 1;
 
 -- name: start_of_input
-SELECT substr(value, 1, CAST(?2 AS int)) FROM journal WHERE run = ?1 AND number = 1;
+SELECT substr(value, 1, CAST(?2 AS int)), substr(value, length(rtrim(value, CAST(?3 AS text))) + 1)
+FROM journal WHERE run = ?1 AND number = 1;
 
 -- name: last_at
 SELECT at FROM journal WHERE run = ? ORDER BY number DESC LIMIT 1;

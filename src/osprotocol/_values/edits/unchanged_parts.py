@@ -10,6 +10,7 @@ from typing import Any, Final
 from osprotocol._values.annex import Notes, annex_for, annex_of, notes_in
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode
+from osprotocol._values.redaction import mark_of, with_mark, with_marks
 from osprotocol._values.serialization.provenance import provenance_of
 
 _ALIGNED_ITEMS: Final = 500
@@ -30,12 +31,12 @@ def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | No
 def with_notes_of(before: str | None, after: str) -> str:
     """The JSON of an edited value with the annex for its unchanged parts, such as the name of a time zone.
 
-    A value that has notes of its own, besides its classes, is returned as it is.
+    A value that has notes of its own, besides its classes, keeps those. What was marked as secret stays so.
     """
-    classes = provenance_of(after).as_notes()
-    if before is None or not annex_of(before) or annex_of(after) != annex_for(classes):
-        return after
-    return after.rstrip() + annex_for(_kept(decode(before), decode(after), notes_in(before)) | classes)
+    classes, mark = provenance_of(after).as_notes(), with_marks(None, before, after)
+    if before is not None and annex_of(before) and annex_of(after) == with_mark(annex_for(classes), mark_of(after)):
+        after = after.rstrip() + annex_for(_kept(decode(before), decode(after), notes_in(before)) | classes)
+    return with_mark(after, mark)
 
 
 def zones_in(value: Any, notes: Notes) -> dict[str, str]:

@@ -31,6 +31,7 @@ from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
+from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
 from osprotocol._values.serialization.provenance import Provenance, census, layout_of
 from osprotocol._values.serialization.restoration import FROM_TEXT, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
@@ -276,6 +277,9 @@ class Codec(Generic[T]):
         # Annotate, and report what no note brings back.
         data, back, notes, losses, changes, is_stable = checked
         data += annex_for(notes).encode() if notes else b""
+        secrets = self._compiled.secrets if self._compiled else None
+        if secrets or (not classes <= PLAIN and any(map(schema_with_secrets, classes))):
+            data = marked(data.decode(), value, secrets).encode()
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         if (losses or changes) and report is not None:

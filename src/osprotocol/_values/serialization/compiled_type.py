@@ -8,6 +8,7 @@ The user's classes stay as they are.
 from __future__ import annotations
 
 import dataclasses
+import re
 import sys
 import threading
 from collections import deque
@@ -31,6 +32,7 @@ from typing_extensions import TypedDict
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.annotations import names_in_fields
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
+from osprotocol._values.redaction import ALL_SECRET
 from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol._values.serialization.core_schemas import (
     INNER,
@@ -54,6 +56,7 @@ from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
 
+_SECRET: Final = re.compile("'writeOnly': True|'format': 'password'")
 _COLLECTIONS: Final = ("list", "tuple", "set", "frozenset", "deque")
 _SIMPLE: Final = frozenset(
     (
@@ -134,6 +137,15 @@ class CompiledType:
     def members(self) -> Members:
         """Its models and dataclasses."""
         return Members(self.schema)
+
+    @cached_property
+    def secrets(self) -> dict[str, Any] | None:
+        """Its JSON Schema, if that may declare a secret."""
+        try:
+            schema = self.json_schema(with_names=True)
+        except Exception:  # noqa: BLE001 - it runs the type's own hooks, and a value needs no schema to be stored
+            return dict(ALL_SECRET) if _SECRET.search(repr(self.schema)) else None
+        return schema if _SECRET.search(repr(schema)) else None
 
     def read(self, data: str | bytes, written: Provenance, *, is_exact: bool) -> tuple[Any, bool]:
         """Read JSON, each member of a union as the class that was written. Also returns whether that took tags."""

@@ -24,6 +24,7 @@ from osprotocol._values.annex import PROVENANCE, Notes, annex_for, annex_of, not
 from osprotocol._values.inspection.columns import address, flat
 from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
 from osprotocol._values.inspection.traversal import levels_of
+from osprotocol._values.redaction import SECRETS
 
 Layout: TypeAlias = dict[str, Any]
 
@@ -69,9 +70,9 @@ def provenance_of(text: str | bytes) -> Provenance:
 def comparable(data: bytes) -> bytes:
     """A stored value as digests cover it: as 0.3.0 wrote it, and with its layout only if that decides a class."""
     notes = notes_in(data) if annex_of(data) else {}
-    if PROVENANCE not in notes:
+    if notes.pop(SECRETS, None) is None and PROVENANCE not in notes:
         return data
-    if (written := Provenance(*notes.pop(PROVENANCE))).is_needed:
+    if (written := Provenance(*notes.pop(PROVENANCE, ()))).is_needed:
         notes |= Provenance(written.layout, is_needed=True).as_notes()
     return data.rstrip() + annex_for(notes).encode()
 

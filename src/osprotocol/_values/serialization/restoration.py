@@ -22,7 +22,7 @@ The notes on a value are an object. Stored values have these keys, so their mean
     exact    only on the whole value: it must be read with `CompiledType.exact`
     of       only on the whole value: its `Provenance`
     given    only on the outcome of an approval: the code gets untouched fields as it gave them
-    secrets  only on a payload: a JSON Schema that marks what its classes declare as secret
+    secrets  only on the whole value: a JSON Schema that marks what its types declare as secret
 
 A note names only what these tables have. One that does not fit what was read has no effect: the type may have changed
 since, or may be a receiver's.

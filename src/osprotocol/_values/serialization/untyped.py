@@ -24,12 +24,11 @@ from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of, par
 from osprotocol._values.inspection.traversal import PLAIN, classes_in
 from osprotocol._values.iterators import Allowance, is_lazy
 from osprotocol._values.problems import find_problem, is_utf8
-from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization import binary
 from osprotocol._values.serialization.codec import WRITE_ERRORS, unwritable
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
-from osprotocol._values.serialization.declared_secrets import masked, schema_of_masks, schema_with_secrets
+from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
 from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.provenance import Provenance, census, declared_fields, layout_of, name_of
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
@@ -82,8 +81,8 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         annex = annex_for(_notes(writable, own) | exact | _provenance(ordered, classes).as_notes())
     if (size := len(data) + len(annex)) > (limit := getattr(limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
-    if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
-        annex = annex_for(notes_in(annex) | {SECRETS: schema_of_masks(masked(value, from_json(data)))})
+    if role != "reply" and not classes <= PLAIN and any(map(schema_with_secrets, classes)):  # viewers see no reply
+        return marked(data.decode() + annex, value)
     return data.decode() + annex
 
 

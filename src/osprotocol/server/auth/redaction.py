@@ -1,4 +1,7 @@
-"""Redact secrets in the models that an engine returns. `_values.redaction` defines what is hidden from whom."""
+"""Redact secrets in the models that an engine returns. `_values.redaction` defines what is hidden from whom.
+
+A value's mark says where its declared secrets are. The types of loaded code cover values that were stored without one.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,10 @@ from typing import Any, TypeVar
 from pydantic import BaseModel
 
 from osprotocol._values.large import text_of
-from osprotocol._values.redaction import MASK, redact, redact_json, redact_text
+from osprotocol._values.redaction import MASK, hide, redact, redact_json, redact_text, with_marks
 from osprotocol.engine import Update
+from osprotocol.protocol._previews import VALUE_FIELDS
+from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import Event, LogLine, Page, StepRecord
 from osprotocol.protocol.large import preview
 from osprotocol.protocol.request import Request
@@ -41,6 +46,10 @@ def _redact_field(value: Any, fully: bool) -> Any:
     return redact(value, fully=fully) if isinstance(value, dict | list) else value
 
 
+def _hide_marked(holder: Wire, value: Any) -> Any:
+    return hide(value, with_marks(None, *holder._annexes))
+
+
 def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
     """Return an event with its secrets redacted.
 
@@ -49,6 +58,9 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         fully: whether to redact for a viewer.
         workflow: the run's workflow, whose schema marks the secrets in a result. Without it the whole result is masked.
     """
+    if fully and event._annexes and isinstance(event.data, dict):
+        values = {name: _hide_marked(event, event.data[name]) for name in VALUE_FIELDS if name in event.data}
+        event = event.model_copy(update={"data": event.data | values})
     redacted = redact_model(event, fully=fully)
     if not fully or not isinstance(redacted.data, dict):
         return redacted
@@ -69,6 +81,8 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         data = {**event.data, "value": value}  # a large value needs the schema again once it is loaded
     elif event.type.startswith(("request.", "call.")):
         data = _mask_request_values(data)
+    elif event.type == "step.failed":  # the parts of an exception have no declared types
+        data |= {name: MASK for name in ("args", "attributes", "fields", "own") if data.get(name)}
     elif event.type == "patch.taken" and (event.name or "").startswith("osprotocol call"):
         data = dict.fromkeys(data, MASK)  # the types of a tool's values, which declare their secrets, are unknown here
     return redacted.model_copy(update={"data": data})
@@ -128,7 +142,8 @@ def redact_request(request: Request, *, fully: bool) -> Request:
 
 def redact_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
     """Return a schedule with its input redacted like the input of its runs."""
-    redacted = redact(schedule.input, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
+    given = _hide_marked(schedule, schedule.input) if fully else schedule.input
+    redacted = redact(given, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
     return schedule.model_copy(update={"input": redacted})
 
 
@@ -178,7 +193,7 @@ def redact_any(value: Any, *, fully: bool) -> Any:
         case StepRecord(kind="request", result=dict() as data) if fully:
             return redact_model(value.model_copy(update={"result": _mask_request_values(data)}), fully=True)
         case StepRecord(kind="step" | "child") if fully and value.result is not None:
-            result = _redact_outcome(value.result, value.kind, value.name)
+            result = _redact_outcome(_hide_marked(value, value.result), value.kind, value.name)
             return redact_model(value.model_copy(update={"result": result}), fully=True)
         case RunSnapshot() | LogLine() | StepRecord():
             return redact_model(value, fully=fully)

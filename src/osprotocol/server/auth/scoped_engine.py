@@ -28,9 +28,8 @@ from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.reader import Reader
-from osprotocol._values.annex import notes_in
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
-from osprotocol._values.redaction import SECRETS, PieceRedactor, has_token, redact, redact_json, redact_text
+from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
 from osprotocol.engine import Engine, EventHead, Filter, Listener, RequestFilter, Update
 from osprotocol.errors import (
     AmbiguousRunIdError,
@@ -157,7 +156,7 @@ class ScopedEngine:
         """Return what a visible run has published, redacted."""
         run_id = check_id(typed_id(run_id)) if self._who.workflows is None else (await self.get(run_id)).run_id
         data = await self._engine.state(run_id)
-        return redact_json(data, fully=self._fully, schema=notes_in(data).get(SECRETS))
+        return redact_json(data, fully=self._fully)
 
     def recent_logs(self, run_id: str) -> list[str]:
         """Return a run's recent log lines, scoped and redacted."""
@@ -217,7 +216,8 @@ class ScopedEngine:
     async def part_batches(self, run_id: str) -> AsyncGenerator[list[Part]]:
         """Yield the parts of each read. Consecutive text parts of a step are redacted as one text."""
         redactor_by_key: dict[str, PieceRedactor] = {}
-        async with aclosing(self._engine.follow(PartsReader(await self._engine.find(run_id)))) as batches:
+        reader = PartsReader(await self._engine.find(run_id), fully=self._fully)
+        async with aclosing(self._engine.follow(reader)) as batches:
             async for batch in batches:
                 visible = [redact_model(part, fully=self._fully) for part in batch]
                 for at, part in enumerate(batch):

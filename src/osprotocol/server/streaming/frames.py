@@ -29,11 +29,11 @@ class Entry:
         has_preview: whether it holds the preview of a large value that API clients get in full.
     """
 
-    __slots__ = ("_json", "_viewer_json", "cursor", "has_preview", "number", "run_id", "status", "type")
+    __slots__ = ("_annexes", "_json", "_viewer_json", "cursor", "has_preview", "number", "run_id", "status", "type")
 
     def __init__(self, event: Event) -> None:
         self.cursor, self.number, self.run_id, self.status = event.cursor, event.number, event.run_id, event.status
-        self.type = event.type
+        self.type, self._annexes = event.type, event._annexes
         self._json = redact_json(json_of(event), fully=False)
         self.has_preview = whole_bytes(event) > 0
         self._viewer_json: bytes | None = None
@@ -47,21 +47,24 @@ class Entry:
         """Return the event as a principal who is limited to some workflows may see it."""
         if not may_reference_other_runs(self.type):
             return self
-        return Entry(await scope.event(Event.model_validate_json(self._json)))
+        return Entry(await scope.event(self._event()))
 
     def frame(self, *, of_run: bool, fully: bool) -> bytes:
         """Return the frame for a stream of one run, or of all runs; `fully` redacts it for viewers."""
         data = self._json
         if fully:
             if self._viewer_json is None:
-                self._viewer_json = json_of(redact_event(Event.model_validate_json(self._json), fully=True))
+                self._viewer_json = json_of(redact_event(self._event(), fully=True))
             data = self._viewer_json
         return self._to_frame(data, of_run)
 
     async def whole_frame(self, engine: Engine, *, of_run: bool, fully: bool) -> bytes:
         """Like `frame`, but with the full value, which the engine of the stream's principal reads and redacts."""
-        event = redact_event(Event.model_validate_json(self._json), fully=fully)
+        event = redact_event(self._event(), fully=fully)
         return self._to_frame(json_of(await engine.whole(event)), of_run)
+
+    def _event(self) -> Event:
+        return Event.model_validate_json(self._json).model_copy(update={"_annexes": self._annexes})
 
     def _to_frame(self, data: bytes, of_run: bool) -> bytes:
         return b"id: %d\ndata: %b\n\n" % (self.number if of_run else self.cursor, data)
