@@ -26,6 +26,7 @@ from osprotocol._values.identity.copies import Copier
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, kind_of
 from osprotocol._values.inspection.traversal import classes_in, is_too_deep
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.compiled_type import CompiledType
 from osprotocol.errors import OSProtocolError
 
 _SEEDS = range(150)
@@ -262,6 +263,7 @@ def test_plain_data_of_an_open_type_is_stored_as_after_a_closer_look() -> None:
     for kind in (list[dict], list[Any], list[dict[str, Any] | None]):
         quick, close = Codec(kind, "value"), Codec(kind, "value")
         assert quick.prepare().is_simple_if_plain
+        close._compiled = CompiledType(kind)  # the cached one is shared with `quick`, and with other tests
         close.prepare().is_simple_if_plain = False
         for seed in range(40):
             value = [{"a": Maker(seed).json()}]
