@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from osprotocol._engine.runs.deadlocks import Holder, all_cycles
 from osprotocol._engine.views.durations import History, read_buckets, read_history
 from osprotocol._engine.views.schedules import skipping_since
 from osprotocol._engine.views.statistics import Decisions, count_decisions
@@ -29,3 +30,7 @@ class Diagnostics:
     async def history(self, workflow: str) -> History:
         """Return the last two days of a workflow."""
         return await self._database.read(lambda reader: read_history(reader, workflow, self._database.clock.now()))
+
+    async def deadlocks(self) -> list[tuple[Holder, ...]]:
+        """Return the cycles of runs that wait for each other's slots."""
+        return await self._database.read(all_cycles)
