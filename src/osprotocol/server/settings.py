@@ -123,6 +123,11 @@ class ServerSettings:
         return urlsplit(self.public_url or "").path.removesuffix("/")
 
     @property
+    def public_port(self) -> int | None:
+        """The port of an ``http`` public URL. Servers behind one proxy name their cookies after it."""
+        return None if self.public_url is None else urlsplit(self.public_url).port or 80
+
+    @property
     def cookie_suffix(self) -> str:
         """Keeps the cookies of servers on one host apart. Their paths cannot: ``__Host-`` requires ``Path=/``."""
         return self.prefix and f"_{hashlib.sha256(self.prefix.encode()).hexdigest()[:8]}"

@@ -428,3 +428,9 @@ async def test_who_comes_from_another_site_is_recognized_on_the_second_look() ->
         third = await it.http().get("/sign-in?next=/runs&again=1", headers=there)
         assert "refresh" not in third.headers
         await browser.aclose()
+
+
+async def test_on_plain_http_the_cookie_is_named_after_the_public_port() -> None:
+    """So every server behind one proxy reads it."""
+    async with world(ServerSettings(public_url="http://localhost:8080")) as made:
+        assert list((await made.browser("viewer")).cookies) == ["osp_session_8080"]

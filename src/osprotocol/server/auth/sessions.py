@@ -40,7 +40,7 @@ class Sessions:
         self._services = services
         self._clock = clock
         self._on_close = on_close
-        self._port, self._suffix = settings.port, settings.cookie_suffix
+        self._port, self._public_port, self._suffix = settings.port, settings.public_port, settings.cookie_suffix
         self._secure = (settings.public_url or "").lower().startswith("https:")
         self._cookie: dict[str, Any] = {"path": "/", "secure": self._secure, "httponly": True, "samesite": "strict"}
 
@@ -49,7 +49,7 @@ class Sessions:
         if self._secure:
             return f"__Host-osp_session{self._suffix}"
         server = connection.scope.get("server")
-        return f"osp_session_{(server[1] if server else None) or self._port}{self._suffix}"
+        return f"osp_session_{self._public_port or (server[1] if server else None) or self._port}{self._suffix}"
 
     async def find(self, connection: HTTPConnection) -> BrowserSession | None:
         """Return the session of a request's cookie and record its use; None if there is no valid one."""

@@ -47,7 +47,9 @@ class Company:
                 settings.provider, self._public + BACK, clock, self._rules, settings.outgoing_proxy
             )
         self.visits = Visits(
-            secure=self._public.lower().startswith("https:"), port=settings.port, suffix=settings.cookie_suffix
+            secure=self._public.lower().startswith("https:"),
+            port=settings.public_port or settings.port,
+            suffix=settings.cookie_suffix,
         )
 
     @property
