@@ -296,6 +296,35 @@ async def a_step_that_reports_progress_does_not_hang(it):
 
 
 @fact
+async def a_step_within_its_timeout_is_only_listed(it):
+    bounded = task(name="bounded_take", timeout=3_600)(take)
+    await it.client.start_many(bounded, [1, 3_000])
+    await it.record_running_steps()
+    await it.client.clock.advance(30 * MINUTE)
+    assert await it.kinds() == [("hung", 1, "info")]
+
+
+@fact
+async def a_summary_has_each_remedy_and_calls_no_recovery_a_problem(it):
+    for queue in ("first", "second"):
+        await dawdling.with_options(queue=queue).start()
+    await it.heard(5)
+    await it.client.cancel_many(workflow=dawdling)
+    await it.heard(6)
+    began, ended = (compose_message(one, "https://runs.example.org", []) for one in it.sent)
+    assert (began.text.count("'osp worker TARGET --queue"), ended.subject) == (2, "2 resolved incidents")
+
+
+@fact
+async def runs_that_expire_without_a_worker_say_so(it):
+    await task(name="unattended", queue="abandoned", expires=1)(take).start(1)
+    await it.client.clock.advance(2)
+    assert [(one.kind, one.detail) for one in await it.incidents()] == [
+        ("expired", "no running worker serves its queue")
+    ]
+
+
+@fact
 async def a_step_is_compared_with_itself_and_not_with_its_workflow(it):
     await shipping_later.start(1, 3_600)
     await it.client.clock.advance(3_602)
@@ -303,7 +332,7 @@ async def a_step_is_compared_with_itself_and_not_with_its_workflow(it):
     await it.record_running_steps()
     await it.client.clock.advance(5 * MINUTE)
     assert [(one.severity, one.detail.partition("; ")[2]) for one in await it.incidents()] == [
-        ("warning", "in other runs, step ship takes 1.0 s")
+        ("warning", "step ship normally takes up to 1.0 s")
     ]
 
 

@@ -122,3 +122,10 @@ def test_a_webhook_is_a_warning_while_messages_wait(state, text, severity):
 def test_a_queue_without_a_worker_explains_the_schedules_of_all_its_workflows():
     lanes = [QueueHealth(workflow=name, queue="default", ready=1) for name in ("mail", "pay")]
     assert kinds(Survey(NOW, lanes, [], schedules=[OVERDUE])) == [("no-worker", "critical", "schedule")]
+
+
+def test_a_hang_is_not_resolved_by_a_retry_that_hangs_too():
+    first, cancelled, again = minutes(0, 6), minutes(6, 9), minutes(9, 20)
+    retry = HUNG._replace(since=from_datetime(cancelled[-1]))
+    stages = (first, [HUNG]), (cancelled, []), (again, [retry])
+    assert messages(survey(silences=runs, at=at) for times, runs in stages for at in times) == ["hung pay"]

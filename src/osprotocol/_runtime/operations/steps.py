@@ -336,6 +336,7 @@ async def _try(
     steps, ref, given = attempt.worker.running, (call.name, call.position), (definition.function, args, kwargs)
     current = RunningStep(steps, attempt.journal, ref, number, started_at, call, given, slots)
     timeout, task = definition.options.timeout, branch.task
+    current.timeout_ms = None if timeout is None else timeout.ms
     timer = None if timeout is None else _TryTimer(current, branch, timeout.ms, attempt.worker.stall)
     attempt.begin_step(branch, current)
     variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay

@@ -41,7 +41,7 @@ def observed(known: Episodes, incidents: Sequence[Incident], now: int) -> Episod
     found = {key: Episode(now) for key in causes}
     for key, episode in known.items():
         one = causes.get(key) or (effects.get(key) if episode.told else None)  # finding its cause does not end it
-        if one is None or (episode.told and one.severity == "info"):
+        if one is None or (episode.told and _has_eased(one)):
             gone_at = now if episode.gone_at is None else episode.gone_at
             if episode.told or now - gone_at < _BREAK_US:
                 found[key] = episode._replace(gone_at=gone_at)
@@ -50,6 +50,12 @@ def observed(known: Episodes, incidents: Sequence[Incident], now: int) -> Episod
         elif episode.told or episode.gone_at is None or now - episode.gone_at < _BREAK_US:
             found[key] = episode._replace(gone_at=None)
     return found
+
+
+def _has_eased(incident: Incident) -> bool:
+    """A busy day always has some retries and backlog. But a pause cures nothing, and a retry may hang again."""
+    is_paused = any(lane.pauses for lane in incident.lanes)
+    return incident.severity == "info" and incident.kind != "hung" and not is_paused
 
 
 def _has_lasted(incident: Incident, episode: Episode, now: int) -> bool:
@@ -65,12 +71,11 @@ def news_in(known: Episodes, incidents: Sequence[Incident], now: int) -> list[Pr
         if episode is None or episode.told or episode.gone_at or has_own_messages or one.severity == "info":
             continue
         if _has_lasted(one, episode, now):
-            effects = (f"As a result: {effect.summary}." for effect in one.effects)
-            lines = one.detail[:1].upper() + one.detail[1:], *effects, f"What to do: {one.remedy}."
-            news.append(Problem(one.summary, "\n".join(filter(None, lines)), one.path, one.key))
+            advice = " ".join((*(f"As a result: {it.summary}." for it in one.effects), f"What to do: {one.remedy}."))
+            news.append(Problem(one.summary, one.detail, one.path, one.key, advice))
     for key, episode in known.items():
         if episode.told and episode.gone_at is not None and now - episode.gone_at >= _LASTING_US:
-            news.append(Problem(f"Resolved: {episode.told}", "This is no longer happening.", "today", key))
+            news.append(Problem(f"Resolved: {episode.told}", "", "", key, is_resolved=True))
     return news
 
 

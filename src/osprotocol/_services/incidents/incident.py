@@ -28,7 +28,7 @@ class Incident:
         count: of the runs, requests, deliveries or addresses that it affects.
         since: None if nothing records when it began.
         summary: a sentence without its full stop, and without data of a run.
-        path: of its page in the console.
+        path: of its page in the console; "" if it has none.
         detail: an error or a reason, not yet redacted.
         workflows: whose runs it affects.
         lanes: the figures behind it.

@@ -33,11 +33,11 @@ _HANG_FACTOR: Final = 3
 _HANG_WITHOUT_HISTORY: Final = timedelta(hours=1)
 _NAMED: Final = 5
 _COUNTED: Final[dict[Counted, tuple[str, str, int | None]]] = {
-    "failed": ("{runs} of {name} failed", "see 'osp failures', and the workers' logs for deleted runs", 1),
-    "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=; then retry them", 3),
-    "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout; then retry them", 3),
+    "failed": ("{runs} of {name} failed", "see 'osp failures'", 1),
+    "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=", 3),
+    "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout", 3),
     "callback": ("{callbacks} of {name} failed", "see the workers' logs; a callback is not called again", 1),
-    "refused": ("Receiver {name} refused {deliveries}", "correct that, then resend them from the service", 3),
+    "refused": ("Receiver {name} refused {deliveries}", "correct that, and have the service send them again", 3),
     "skipped": ("Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", None),
 }
 """The summary, the remedy, and the count from which it is a warning."""
@@ -58,7 +58,7 @@ def find_incidents(
     if workflows is not None:
         found = [replace(one, detail=without_hidden_child(one.detail, workflows.__contains__)) for one in found]
     for one in (*_of_webhooks(survey), *_of_notifications(survey)):
-        found.append(one if is_admin else replace(one, detail="", remedy="ask an administrator", path="today"))
+        found.append(one if is_admin else replace(one, detail="", remedy="ask an administrator", path=""))
     found.sort(key=lambda one: (get_args(Severity).index(one.severity), -one.count, one.key))
     by_cause = _grouped(found, lambda one: next((cause.key for cause in found if _explains(cause, one, survey)), ""))
     return [replace(one, effects=tuple(by_cause[one.key])) for one in by_cause[""]]
@@ -172,13 +172,16 @@ def _hung(survey: Survey) -> Iterator[Incident]:
     for name, runs in _grouped(slow, lambda one: one.workflow).items():
         oldest = min(runs, key=lambda one: one.since)
         since, step = to_datetime(oldest.since), "it" if oldest.step in ("", name) else f"step {oldest.step}"
-        usual = "has never completed" if oldest.usual_us is None else f"takes {duration(oldest.usual_us / US_PER_MS)}"
+        usual = "has never completed before"
+        if oldest.usual_us is not None:
+            usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
+        unbounded = [one for one in runs if not one.has_timeout]
         yield Incident(
             "hung", name, len(runs), since,
-            _warning_if(any(has_lasted(one, _HANG_WITHOUT_HISTORY, LASTING) for one in runs)),
+            _warning_if(any(has_lasted(one, _HANG_WITHOUT_HISTORY, LASTING) for one in unbounded)),
             f"{count(len(runs), 'run')} of {name} may be hung, with no progress for {duration(survey.at - since)}",
-            "cancel and retry them, and set a timeout; let a slow step report its progress", f"runs/{oldest.run_id}",
-            f"the oldest is run {oldest.run_id}; in other runs, {step} {usual}", (name,),
+            "cancel and retry; then set a timeout, or report progress" if unbounded else "wait for its timeout",
+            f"runs/{oldest.run_id}", f"see run {oldest.run_id}; {step} {usual}", (name,),
         )  # fmt: skip
 
 
@@ -258,11 +261,17 @@ def _counted(survey: Survey) -> Iterator[Incident]:
         words = {plural: count(one.times, noun, plural) for plural, noun in nouns.items()}
         deleted = one.times - stored.get((one.kind, one.subject), 0) if "{runs}" in summary else 0
         gone = f"{count(deleted, 'run is', 'runs are')} already deleted" if deleted else ""
+        reason, path = one.reason, f"runs?workflow={quote(one.subject)}" if one.kind == "callback" else ""
+        if one.kind == "expired" and not any(workflow in worker.workflows for worker in survey.workers or ()):
+            reason = "no running worker serves its queue"
+        if one.kind == "failed" and deleted:
+            remedy = "see the workers' logs; a longer keep= lets you retry such runs"
+        if (one.kind, one.subject) in stored:
+            path = f"runs?status={'failed' if one.kind == 'failed' else 'cancelled'}&workflow={quote(one.subject)}"
         yield Incident(
             one.kind, one.subject, one.times, to_datetime(one.first_at), _warning_if(enough and one.times >= enough),
-            summary.format(name=one.subject, **words), remedy,
-            "today" if workflow is None else f"runs?workflow={quote(workflow)}",
-            "; ".join(filter(None, (one.reason, gone))), deleted=deleted,
+            summary.format(name=one.subject, **words), remedy, path, "; ".join(filter(None, (reason, gone))),
+            deleted=deleted,
         )  # fmt: skip
 
 

@@ -35,6 +35,7 @@ class Silence(NamedTuple):
     step: str
     since: int
     usual_us: int | None
+    has_timeout: bool = False
 
 
 def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Silence]:
@@ -42,7 +43,7 @@ def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Si
     rows = reader.rows_for_display("silent_runs", (now - SILENT_US,))
     reader.prefetch("last_events", ((key, _EVENTS) for key, *_ in rows))
     silent = [
-        (Silence(run_id, workflow, "", since, None), [abandoned] if abandoned else _running_steps(reader, key))
+        (Silence(run_id, workflow, "", since, None), {abandoned: False} if abandoned else _running_steps(reader, key))
         for key, run_id, workflow, worker, abandoned, since in rows
         if worker in workers
     ]
@@ -53,20 +54,22 @@ def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Si
         usual = {step: longest.get(run.workflow, {}).get(step, of_runs(run.workflow)) for step in steps}
         if usual:
             step, usual_us = max(usual.items(), key=lambda one: inf if one[1] is None else one[1])
-            found.append(run._replace(step=step, usual_us=usual_us))
+            found.append(run._replace(step=step, usual_us=usual_us, has_timeout=all(steps.values())))
     return found
 
 
-def _running_steps(reader: Reader, run: int) -> list[str]:
-    events, ended, names = reader.rows_for_display("last_events", (run, _EVENTS)), set[str](), list[str]()
+def _running_steps(reader: Reader, run: int) -> dict[str, bool]:
+    """Return by name whether each running step has a timeout."""
+    events, ended, found = reader.rows_for_display("last_events", (run, _EVENTS)), set[str](), dict[str, bool]()
     for kind, position, value in events:
         if kind in STEPS_OVER:
-            return names
+            return found
         if kind == STEPS_RUNNING:
-            names += [one["name"] for one in decode_or(value, dict, {}).get("steps", ()) if one["key"] not in ended]
+            steps = decode_or(value, dict, {}).get("steps", ())
+            found |= {one["name"]: "timeoutMs" in one for one in steps if one["key"] not in ended}
         elif kind != "step.spent":
             ended.add(position)
-    return names if names or len(events) < _EVENTS else [""]
+    return found if found or len(events) < _EVENTS else {"": False}
 
 
 def _longest_steps(reader: Reader, workflow: str) -> dict[str, int]:

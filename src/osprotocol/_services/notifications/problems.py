@@ -20,12 +20,15 @@ class Problem(NamedTuple):
         detail: the error or the question; "" if there is none.
         path: of its page in the console.
         incident: its `Incident.key`; "" for a run.
+        advice: sentences that a message does not shorten.
     """
 
     summary: str
     detail: str
     path: str
     incident: str = ""
+    advice: str = ""
+    is_resolved: bool = False
 
 
 class IncidentSource(Protocol):

@@ -13,7 +13,7 @@ from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import Survey, take_survey
 from osprotocol._store.doctor import Finding, Level
 from osprotocol._text.status import is_pause
-from osprotocol.cli.commands.queues import line_of
+from osprotocol.cli.commands.queues import label_of, line_of
 from osprotocol.cli.output import clean
 from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
@@ -155,7 +155,7 @@ def _incident_findings(survey: Survey, stuck: list[RunSnapshot]) -> Iterator[Fin
         explained = one.workflows if one.kind in ("no-worker", "deadlock", "jammed") else ()
         if own := [run for run in stuck if run.workflow in explained and not run.damaged]:
             stuck = [run for run in stuck if run.workflow not in explained or run.damaged]
-            yield Finding("stuck", "bad", f"{clean(one.summary)}; {_describe_stuck(own)}")
+            yield Finding("stuck", "bad", f"{clean(one.summary)}; {_describe_stuck(own)} {label_of(one)}")
         else:
             yield _finding_of(one, line_of(one))
         yield from (_finding_of(effect, f"as a result: {line_of(effect)}") for effect in one.effects)
@@ -174,6 +174,9 @@ def _finding_of(incident: Incident, text: str) -> Finding:
 
 
 def _describe_stuck(runs: list[RunSnapshot]) -> str:
-    reasons = "; ".join(f"{run.id}: {run.stuck or run.damaged}" for run in runs[:_MAX_LISTED])
+    ids_by_reason: dict[str | None, list[str]] = {}
+    for run in runs[:_MAX_LISTED]:
+        ids_by_reason.setdefault(run.stuck or run.damaged, []).append(run.id)
+    reasons = "; ".join(f"{', '.join(ids)}: {reason}" for reason, ids in ids_by_reason.items())
     more = f"; and {len(runs) - _MAX_LISTED} more" if len(runs) > _MAX_LISTED else ""
-    return f"{len(runs)} stuck runs: {reasons}{more}"
+    return f"{len(runs)} stuck run{'s' * (len(runs) > 1)}: {reasons}{more}"

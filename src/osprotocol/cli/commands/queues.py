@@ -7,9 +7,9 @@ from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import Survey
-from osprotocol._text.format import duration
+from osprotocol._text.format import duration, rough
 from osprotocol._values.redaction import redact_text
-from osprotocol.cli.output import clean, say, short
+from osprotocol.cli.output import clean, say, short, so_far
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.protocol._queues import QueueHealth
@@ -40,4 +40,10 @@ def _row(one: QueueHealth) -> tuple[object, ...]:
 def line_of(incident: Incident) -> str:
     """Redact as in a worker's log: these reports end up in tickets and in the logs of monitors."""
     detail = short(redact_text(incident.detail, fully=True), _DETAIL_CHARACTERS)
-    return f"{clean(incident.summary)}{detail and ': '}{detail}; {clean(incident.remedy)}"
+    return f"{clean(incident.summary)}{detail and ': '}{detail}; {clean(incident.remedy)} {label_of(incident)}"
+
+
+def label_of(incident: Incident) -> str:
+    """Return its severity and age, in parentheses."""
+    since = "" if incident.since is None else f", for {rough(so_far(incident.since))}"
+    return f"({incident.severity}{since})"

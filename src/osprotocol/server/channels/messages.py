@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from itertools import zip_longest
@@ -17,6 +18,7 @@ from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.notifications.outbox import MAX_DIGEST_SIZE, MAX_LISTED, Digest, RunResult
+from osprotocol._services.notifications.problems import Problem
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
 from osprotocol._text.status import ending, note_of, on_expiry, starters_text, tally
@@ -234,7 +236,8 @@ def _result_sentence(result: RunResult) -> str:
 
 def _problem_message(digest: Digest, address: str) -> NotificationMessage:
     [problem] = digest.problems
-    paragraphs = (f"{clean(problem.summary)}.", clean(problem.detail)[:_MAX_PROMPT_CHARACTERS])
+    texts = (f"{clean(problem.summary)}.", clean(problem.detail)[:_MAX_PROMPT_CHARACTERS], clean(problem.advice))
+    paragraphs = tuple(filter(None, texts))
     notes = ("You get this because this address subscribes to problems.",)
     return NotificationMessage(
         _one_line(problem.summary), paragraphs, f"{address}/{problem.path}", "Look at it", notes, digest.at
@@ -261,13 +264,16 @@ def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> Notif
         paragraphs.append(_listing(ended, [_result_item(one) for one in results[:MAX_LISTED]], len(results)))
     subject, page, button = waiting, "inbox", "Open your inbox"
     if digest.problems:
-        named, title = digest.problems[:MAX_LISTED], count(len(digest.problems), "problem")
-        lines = [f"{_one_line(one.summary)}: {_one_line(one.detail)}" for one in named]
+        named = sorted(digest.problems, key=lambda one: one.is_resolved)[:MAX_LISTED]
+        numbers = Counter("resolved incident" if one.is_resolved else "problem" for one in digest.problems)
+        title = " and ".join(count(number, noun) for noun, number in sorted(numbers.items()))
+        lines = list(map(_problem_item, named))
         paragraphs.append(_listing(title, lines, len(digest.problems), [f"{address}/{one.path}" for one in named]))
         if requests:
             subject = f"{waiting}; {title}"
         else:
-            subject, page, button = f"{title}, such as: {_one_line(named[0].summary)}", "", "Open the console"
+            example = "" if named[0].is_resolved else f", such as: {_one_line(named[0].summary)}"
+            subject, page, button = title + example, "", "Open the console"
     elif not requests:
         subject, page, button = ended, "runs", "Look at the runs"
         if len({one.run_id for one in results}) == 1:
@@ -275,6 +281,11 @@ def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> Notif
     return NotificationMessage(
         subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{page}", button, (), digest.at
     )
+
+
+def _problem_item(problem: Problem) -> str:
+    text = ": ".join(filter(None, map(_one_line, (problem.summary, problem.detail))))
+    return f"{text}. {clean(problem.advice)}" if problem.advice else text
 
 
 def _result_item(result: RunResult) -> str:

@@ -100,6 +100,7 @@ class RunningStep(CurrentStep):
         self._cancelled: threading.Event | None = None
         self.awaited: dict[str, None] = {}
         self.returned_at: int | None = None
+        self.timeout_ms: int | None = None
         self.timeout_error: Exception | None = None
         self._spent = (0, 0)
         self._is_over = self._is_reporting = False
@@ -253,6 +254,8 @@ class RunningStep(CurrentStep):
     def facts(self) -> dict[str, Any]:
         """Its entry in the journal's event of running steps."""
         facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
+        if self.timeout_ms is not None:
+            facts["timeoutMs"] = self.timeout_ms
         if self.title is not None:
             facts["title"] = self.title
         return facts if self.progress is None else {**facts, "progress": self.progress._asdict()}

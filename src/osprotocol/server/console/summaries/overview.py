@@ -10,10 +10,6 @@ from osprotocol._services.incidents.incident import Incident, Kind
 from osprotocol._text.format import count, duration, listed, rough
 from osprotocol.protocol._queues import QueueHealth
 
-_NAMED = 2
-_ROUTINE = ("refused", "skipped", "unanswerable", "webhook")
-"""While these are only information, they get a row and no sentence."""
-
 
 @dataclass(frozen=True, slots=True)
 class Overview:
@@ -58,7 +54,7 @@ class Overview:
 
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     """Return the sentences that summarize the overview, most urgent first."""
-    kinds: list[Kind] = [one.kind for one in overview.incidents if one.severity != "info" or one.kind not in _ROUTINE]
+    kinds: list[Kind] = [one.kind for one in overview.incidents if _is_notable(one)]
     kinds.append("failed")  # those of the whole period can be retried
     lines = (
         [] if overview.workers else ["No worker is running, so no run continues. Start one with 'osp worker TARGET'."]
@@ -76,9 +72,14 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     return tuple(lines)
 
 
+def _is_notable(incident: Incident) -> bool:
+    """A stray request, for example, gets a row and no sentence."""
+    return incident.severity != "info" or incident.kind not in ("refused", "skipped", "unanswerable", "webhook")
+
+
 def _sentences_on(kind: Kind, overview: Overview) -> Iterable[str]:
     """Sum up the incidents of one kind."""
-    own = overview.of_kind(kind)
+    own = list(filter(_is_notable, overview.of_kind(kind)))
     runs, lanes = sum(one.count for one in own), [lane for one in own for lane in one.lanes]
     if kind == "retrying":
         yield f"{count(runs, 'run is', 'runs are')} retrying after an error."
@@ -95,7 +96,8 @@ def _sentences_on(kind: Kind, overview: Overview) -> Iterable[str]:
             reason = f", {alike} for one reason" if overview.same_cause > 1 else ""
             yield f"{count(failed, 'run')} failed in {overview.period}{reason}."
     elif overview.workers or kind != "no-worker":
-        yield from (f"{one.summary}." for one in own[:_NAMED])
+        more = f" (and {len(own) - 1} more like it)" if len(own) > 1 else ""
+        yield f"{own[0].summary}{more}."
 
 
 def _work_sentences(overview: Overview) -> Iterable[str]:
