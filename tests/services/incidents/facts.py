@@ -275,6 +275,13 @@ async def a_stray_request_needs_nobody(it):
 
 
 @fact
+async def skipped_deliveries_are_only_listed(it):
+    for number in range(4):
+        await it.services.receivers.record_skipped("payments", str(number), None, "it has no key")
+    assert await it.kinds() == [("skipped", 4, "info")]
+
+
+@fact
 async def a_long_step_that_is_normal_for_its_task_is_no_incident(it):
     await rendering.start(1_200)
     await it.record_running_steps()

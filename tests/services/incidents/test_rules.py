@@ -8,6 +8,7 @@ from typing import get_args
 import pytest
 
 from osprotocol._foundation.clock import from_datetime
+from osprotocol._lifecycle.state import RunState
 from osprotocol._services.incidents import episodes
 from osprotocol._services.incidents.incident import Kind
 from osprotocol._services.incidents.rules import find_incidents
@@ -82,6 +83,12 @@ def test_the_runs_of_a_dead_worker_are_no_backlog():
 )
 def test_a_backlog_follows_from_hung_steps_only_if_they_hold_most_slots(executing, found):
     assert kinds(survey({"ready": 5, "oldest_wait_ms": HOUR_MS, "executing": executing}, silences=[HUNG])) == found
+
+
+def test_a_jam_explains_the_backlog_behind_it():
+    jams = [(RunState(id="r", workflow="pay"), "they fill the worker; use another queue")]
+    behind = {"ready": 5, "oldest_wait_ms": HOUR_MS, "executing": 1}
+    assert kinds(survey(behind, jams=jams)) == [("jammed", "critical", "backlog")]
 
 
 def test_an_incident_is_not_resolved_by_finding_its_cause():

@@ -60,12 +60,13 @@ def find_incidents(
     for one in (*_of_webhooks(survey), *_of_notifications(survey)):
         found.append(one if is_admin else replace(one, detail="", remedy="ask an administrator", path=""))
     found.sort(key=lambda one: (get_args(Severity).index(one.severity), -one.count, one.key))
-    by_cause = _grouped(found, lambda one: next((cause.key for cause in found if _explains(cause, one, survey)), ""))
+    causes = [one for one in found if one.kind not in _CAUSES and one.severity != "info"]
+    by_cause = _grouped(found, lambda one: next((cause.key for cause in causes if _explains(cause, one, survey)), ""))
     return [replace(one, effects=tuple(by_cause[one.key])) for one in by_cause[""]]
 
 
 def _explains(cause: Incident, effect: Incident, survey: Survey) -> bool:
-    if cause.kind not in _CAUSES.get(effect.kind, ()) or cause.severity == "info":
+    if cause.kind not in _CAUSES.get(effect.kind, ()):
         return False
     if effect.kind == "schedule":
         is_overdue, is_skipping = effect.since is not None, not effect.fails_doctor
