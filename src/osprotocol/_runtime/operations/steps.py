@@ -334,9 +334,9 @@ async def _try(
     if definition.options.retry is not None and call.copies is not None:
         args, kwargs = copied(args, kwargs)
     steps, ref, given = attempt.worker.running, (call.name, call.position), (definition.function, args, kwargs)
-    current = RunningStep(steps, attempt.journal, ref, number, started_at, call, given, slots)
     timeout, task = definition.options.timeout, branch.task
-    current.timeout_ms = None if timeout is None else timeout.ms
+    timeout_ms = None if timeout is None else timeout.ms
+    current = RunningStep(steps, attempt.journal, ref, number, started_at, call, given, slots, timeout_ms)
     timer = None if timeout is None else _TryTimer(current, branch, timeout.ms, attempt.worker.stall)
     attempt.begin_step(branch, current)
     variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay

@@ -86,6 +86,7 @@ class RunningStep(CurrentStep):
         described: Described,
         call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]],
         slots: Slots | None,
+        timeout_ms: int | None,
     ) -> None:
         self._steps, self.journal, self.run = steps, journal, journal.claim
         self.name, self.position = self.ref = ref
@@ -100,7 +101,7 @@ class RunningStep(CurrentStep):
         self._cancelled: threading.Event | None = None
         self.awaited: dict[str, None] = {}
         self.returned_at: int | None = None
-        self.timeout_ms: int | None = None
+        self._timeout_ms = timeout_ms
         self.timeout_error: Exception | None = None
         self._spent = (0, 0)
         self._is_over = self._is_reporting = False
@@ -254,8 +255,8 @@ class RunningStep(CurrentStep):
     def facts(self) -> dict[str, Any]:
         """Its entry in the journal's event of running steps."""
         facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
-        if self.timeout_ms is not None:
-            facts["timeoutMs"] = self.timeout_ms
+        if self._timeout_ms is not None:
+            facts["timeoutMs"] = self._timeout_ms
         if self.title is not None:
             facts["title"] = self.title
         return facts if self.progress is None else {**facts, "progress": self.progress._asdict()}
