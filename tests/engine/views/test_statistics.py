@@ -307,7 +307,11 @@ async def test_messages_do_not_count_as_answers_of_people(tmp_path: Path) -> Non
             await ctx.wait_for_message("note", timeout=3 * HOUR)
 
     async with opened(tmp_path) as (client, engine, clock):
-        await (await client.start(listens)).send("note", 1)
+        execution = await client.start(listens)
+        await execution.send("note", 1)
+        async for event in execution.events():
+            if (event.type, event.key) == ("request.opened", "2"):
+                break
         await clock.advance(2 * HOUR)
         found = await counted(engine)
         assert (found.median_wait_ms, found.open_requests) == (None, 1)
