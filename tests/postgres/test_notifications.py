@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from functools import partial
 
 import pytest
 
 from osprotocol import connect
+from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.notifications.outbox import Digest
 from osprotocol.protocol.reach import Address
@@ -33,7 +33,10 @@ async def test_two_servers_tell_each_person_once(server: Server) -> None:
         for name in ("ann", "bo"):
             await services.users.add(name, ["approver"], by="setup")
             await services.addresses.set(name, [Address(channel="chat")], by="setup")
-        notify = partial(NotificationDispatcher, send=tell, channels=CHANNELS, strict=True)
+
+        def notify(database):
+            return NotificationDispatcher(database, tell, CHANNELS, IncidentWatch(database))
+
         async with notify(services.database), notify(engine_of(other).database):
             run = await client.start(asking, {"approvers": ["ann", "bo"], "required": 2})
             told = [await asyncio.wait_for(sent.get(), PATIENCE_S) for _ in range(2)]
