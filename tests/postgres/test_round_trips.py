@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import Counter
+from functools import partial
 from unittest.mock import patch
 
 import pytest
@@ -11,6 +12,7 @@ from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol._postgres import heartbeat, listener
 from osprotocol._postgres.pipeline import Pipeline
 from osprotocol._postgres.queries import Queries
+from osprotocol._store.thread import DatabaseThread
 from osprotocol.workflow import known_workflows
 from tests.lab.sim.crossings.features import FEATURES
 from tests.postgres.bursts import COVERED, SCENARIOS, Burst
@@ -49,7 +51,21 @@ def database(server):
 
 
 @pytest.fixture
-def trips_of(database, trips, tmp_path):
+def distant(monkeypatch):
+    """Answers arrive some loop iterations late. A local server's may overtake the loop, and split a batch by chance."""
+    do = DatabaseThread.do
+
+    def deliver(done, iterations, outcome):
+        if iterations:
+            asyncio.get_running_loop().call_soon(deliver, done, iterations - 1, outcome)
+        else:
+            done(outcome)
+
+    monkeypatch.setattr(DatabaseThread, "do", lambda self, job, done: do(self, job, partial(deliver, done, 30)))
+
+
+@pytest.fixture
+def trips_of(database, trips, distant, tmp_path):
     async def count(scenario, size):
         with (
             database() as url,
