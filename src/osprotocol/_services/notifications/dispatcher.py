@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from functools import cache, partial
+from itertools import compress
 from typing import Final, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S
@@ -160,7 +161,8 @@ class NotificationDispatcher(BackgroundService):
                     new.append(Notification(request.run, request.key, one.id, request.revision, due_at))
         closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
         due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
-        with_incidents = {one.id for one in recipients.problem_destinations if self._watch.news_for(reader, one)}
+        news = reader.map(partial(self._watch.news_for, reader), recipients.problem_destinations)
+        with_incidents = {one.id for one in compress(recipients.problem_destinations, news)}
         due_at_by_address |= dict.fromkeys(with_incidents, now)
         due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, with_incidents, now)
         results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
