@@ -1,4 +1,4 @@
--- What _engine/views/queues.py and durations.py read: unfinished runs, counters, and the runs that ended in a period.
+-- What the views of queues and durations, and the survey of incidents, read: unfinished runs, counters, and recent ends.
 
 -- One row for the runs that the same workers can execute. Grouped by an expression, or the database would read all runs
 -- in the order of their workflows.

@@ -1,4 +1,4 @@
-"""The checks of `osp doctor`: the database itself, then incidents, then each unfinished run and the accounts."""
+"""The checks of `osp doctor`: first the database itself, then its workers, runs, incidents and accounts."""
 
 from __future__ import annotations
 
