@@ -21,8 +21,10 @@ from osprotocol import Client, Context, Execution, RunOptions, connect, step, wo
 from osprotocol._engine import engine as engine_module
 from osprotocol._engine.views import events as listing_module
 from osprotocol._engine.worker import logs as logs_module
+from osprotocol._text import alerts as alerts_module
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import RunCancelledError, RunFailedError
+from osprotocol.server.agents import mcp_mount
 from osprotocol.server.auth.permissions import Principal, Role
 from osprotocol.server.streaming.stream import EventStream
 from tests.served import Served
@@ -73,6 +75,11 @@ def _small_caches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engine_module, "_CACHED_KEYS", _BOUND)
     monkeypatch.setattr(listing_module, "_KEPT", _BOUND)
     monkeypatch.setattr(logs_module, "_RUNS_COUNTED", _BOUND)
+    monkeypatch.setattr(alerts_module, "_MAX_REMEMBERED", _BOUND)
+    # asyncio collects a hundred cancelled timers, each with its context, before it drops them.
+    monkeypatch.setattr(asyncio.base_events, "_MIN_SCHEDULED_TIMER_HANDLES", 0)
+    monkeypatch.setattr(asyncio.base_events, "_MIN_CANCELLED_TIMER_HANDLES_FRACTION", 0)
+    mcp_mount._load()  # or the server imports it in a thread, during the rounds
     from_json(to_json([f"text {number}" for number in range(_STRINGS)]))
 
 
@@ -139,6 +146,8 @@ async def _blocks_after(client: Client, first: int, count: int) -> int:
     await asyncio.sleep(0.2)  # what is told later than a result is told: lines of logs, functions
     for _ in range(3):
         gc.collect()
+    # The interpreter's attribute cache keeps up to 4,096 names alive.
+    (sys._clear_internal_caches if sys.version_info >= (3, 13) else sys._clear_type_cache)()
     return sys.getallocatedblocks()
 
 
