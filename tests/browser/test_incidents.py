@@ -113,3 +113,20 @@ async def test_the_page_of_a_workflow_names_the_step_that_became_slow(idle_desk,
         [re.compile(r"charge.*2\.0 s slower", re.S), re.compile(r"render(\s*900 ms){3}\s*$")]
     )
     await check_look(page, tmp_path / "workflow.png")
+
+
+async def test_each_workflow_of_a_backlog_can_be_paused_from_its_one_row(idle_desk, viewport, tmp_path):
+    async def never_ends(number: int) -> None:
+        await asyncio.Event().wait()
+
+    tasks = [task(name=name, queue="media")(never_ends) for name in ("crop_photo", "encode_clip")]
+    for one in tasks:
+        await idle_desk.client.start_many(one, range(101))
+    page = await idle_desk.sign_in("ada", viewport=viewport)
+    async with connect(idle_desk.database, queues="media", concurrency=1, grace=0):
+        await page.goto("/today")
+        backlog = page.locator("[data-id^=backlog-]")
+        await expect(backlog).to_contain_text(re.compile(r"201\s+wait for a free worker"))
+        await check_look(page, tmp_path / "today.png")
+        await backlog.get_by_role("button", name="Pause workflow crop_photo").click()
+        await expect(page.locator("[data-id^=paused-]")).to_contain_text("Workflow crop_photo is paused")

@@ -16,7 +16,7 @@ RULES = {rule["alert"]: rule for rule in yaml.safe_load((DEPLOY / "alerts.yml").
 MINUTES = 30
 LANE = '{workflow="pay",queue="default"}'
 HEALTHY = {
-    'osp_incidents{kind="backlog",subject="pay",severity="info"}': "500",
+    'osp_incidents{kind="backlog",subject="queue default",severity="info"}': "500",
     f"osp_queue_limited{LANE}": "5",
     f"osp_queue_paused{LANE}": "0",
     f"osp_queue_oldest_seconds{LANE}": "2",

@@ -85,6 +85,35 @@ def test_a_backlog_follows_from_hung_steps_only_if_they_hold_most_slots(executin
     assert kinds(survey({"ready": 5, "oldest_wait_ms": HOUR_MS, "executing": executing}, silences=[HUNG])) == found
 
 
+def backlog_of(*lanes, at=NOW, worker=WORKER):
+    figures = {"workers": ("w",), "ready": 5, "oldest_wait_ms": HOUR_MS}
+    return Survey(at, [QueueHealth(workflow=name, queue=queue, **figures) for name, queue in lanes], [worker])
+
+
+def test_each_slow_queue_is_one_incident():
+    found = find_incidents(backlog_of(("pay", "default"), ("ship", "default"), ("pay", "bulk")))
+    assert [one.summary.partition(",")[0] for one in found] == [
+        "pay and ship: 10 runs ready",
+        "pay in queue bulk: 5 runs ready",
+    ]
+
+
+def test_a_slow_queue_is_told_once_while_its_workflows_change():
+    surveys = (backlog_of((f"task{at.minute // 10}", "default"), at=at) for at in minutes(0, 40))
+    assert messages(surveys) == ["backlog queue default"]
+
+
+def test_a_limited_user_sees_only_their_part_of_a_backlog():
+    [found] = find_incidents(backlog_of(("pay", "default"), ("ship", "default")), ["pay"])
+    assert (found.count, "ship" in repr(found)) == (5, False)
+
+
+@pytest.mark.parametrize(("names", "incidents"), [(["pay"], 1), (["pay", "ship"], 2)])
+def test_a_blocked_worker_explains_only_the_backlog_of_its_own_workflows(names, incidents):
+    blocked = WORKER.model_copy(update={"blocked_since": EARLIER, "problem": "is blocked. Restart it"})
+    assert len(find_incidents(backlog_of(*((name, "default") for name in names), worker=blocked))) == incidents
+
+
 def test_a_jam_explains_the_backlog_behind_it():
     jams = [(RunState(id="r", workflow="pay"), "they fill the worker; use another queue")]
     behind = {"ready": 5, "oldest_wait_ms": HOUR_MS, "executing": 1}
@@ -95,7 +124,7 @@ def test_an_incident_is_not_resolved_by_finding_its_cause():
     behind = {"ready": 5, "oldest_wait_ms": HOUR_MS, "executing": 1}
     before = [survey(behind, at=at) for at in minutes(0, 6)]
     after = [survey(behind, silences=[HUNG], at=at) for at in minutes(6, 20)]
-    assert messages(before + after) == ["backlog pay", "hung pay"]
+    assert messages(before + after) == ["backlog queue default", "hung pay"]
 
 
 @pytest.mark.parametrize(("runs", "found"), [(0, ("schedule", "warning")), (2, ("no-worker", "critical", "schedule"))])

@@ -53,7 +53,7 @@ def find_incidents(
 ) -> list[Incident]:
     """Return the incidents that someone may see who is limited to `workflows`, the most urgent first."""
     survey = survey.limited_to(workflows)
-    rules = _without_worker, _blocked, _hung, _of_lanes, _paused, _of_schedules, _counted, _unanswerable
+    rules = _without_worker, _blocked, _hung, _backlogs, _of_lanes, _paused, _of_schedules, _counted, _unanswerable
     found = [one for rule in rules for one in rule(survey)]
     if workflows is not None:
         found = [replace(one, detail=without_hidden_child(one.detail, workflows.__contains__)) for one in found]
@@ -72,7 +72,9 @@ def _explains(cause: Incident, effect: Incident, survey: Survey) -> bool:
         is_overdue, is_skipping = effect.since is not None, not effect.fails_doctor
         if not (is_overdue if cause.kind == "worker" else is_skipping or (is_overdue and cause.kind == "no-worker")):
             return False
-    if effect.kind == "backlog" and cause.kind != "worker":  # they hold most of the slots of its queue
+    if effect.kind == "backlog" and cause.kind == "worker":
+        return set(cause.workflows).issuperset(effect.workflows)
+    if effect.kind == "backlog":  # they hold most of the slots of its queue
         beside = [one for one in survey.queues if one.queue == effect.lanes[0].queue]
         return any(one.workflow in cause.workflows for one in beside) and (
             2 * cause.count >= sum(one.executing for one in beside)
@@ -189,21 +191,32 @@ def _hung(survey: Survey) -> Iterator[Incident]:
 # ------------------------------------------------------------------------------- runs
 
 
+def _backlogs(survey: Survey) -> Iterator[Incident]:
+    """The workflows of a queue wait for the same slots."""
+    behind = (one for one in survey.queues if one.has_backlog and _ready_runs(one, survey))
+    served = (one for one in behind if one.workers or not _lacks_worker(one, survey))
+    for queue, lanes in _grouped(sorted(served, key=lambda one: -one.ready), lambda one: one.queue).items():
+        names, runs = tuple(one.workflow for one in lanes), sum(one.ready for one in lanes)
+        wait_ms = max(one.oldest_wait_ms for one in lanes)
+        yield Incident(
+            "backlog", f"queue {queue}", runs, _before(survey, wait_ms), _warning_if(wait_ms > _TOO_LONG_MS),
+            f"{_in_queue(listed(names), queue)}: {count(runs, 'run')} ready, the oldest for {duration(wait_ms)}",
+            "add workers", _waiting_runs(*names), workflows=names, lanes=tuple(lanes),
+            fails_doctor=wait_ms > _TOO_LONG_MS,
+        )  # fmt: skip
+
+
+def _in_queue(name: str, queue: str) -> str:
+    return name if queue == DEFAULT_QUEUE else f"{name} in queue {queue}"
+
+
 def _of_lanes(survey: Survey) -> Iterator[Incident]:
     for lane in survey.queues:
         yield from (replace(one, workflows=(lane.workflow,), lanes=(lane,)) for one in _of_lane(lane, survey))
 
 
 def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
-    name = lane.workflow if lane.queue == DEFAULT_QUEUE else f"{lane.workflow} in queue {lane.queue}"
-    is_served = not _lacks_worker(lane, survey)
-    if lane.has_backlog and (is_served or lane.workers) and _ready_runs(lane, survey):
-        is_long = lane.oldest_wait_ms > _TOO_LONG_MS
-        yield Incident(
-            "backlog", name, lane.ready, _before(survey, lane.oldest_wait_ms), _warning_if(is_long),
-            f"{name}: {count(lane.ready, 'run')} ready, the oldest for {duration(lane.oldest_wait_ms)}",
-            "add workers", _waiting_runs(lane.workflow), fails_doctor=is_long,
-        )  # fmt: skip
+    name = _in_queue(lane.workflow, lane.queue)
     if lane.has_limit_backlog:
         yield Incident(
             "limited", name, lane.limited, _before(survey, lane.oldest_limited_ms),
