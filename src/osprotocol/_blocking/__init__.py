@@ -15,22 +15,26 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 
 
-def blocking() -> BlockingClient:
+def blocking(*, detached: bool = False) -> BlockingClient:
     """Return the client for code without an event loop, such as Flask or Django views. It connects on first use.
 
     It has the methods of `Client`, without ``await``. Each call goes to the connected client, if there is one.
     Otherwise it goes to the default database or server of `connect`, and a separate worker must execute the runs.
     Threads, greenlets and forked processes can share it, and you do not need to close it.
+
+    Args:
+        detached: use a connection of its own to the same runs. Its starts are stored at once, even in Django's
+            ``atomic()`` or on the event loop of the connected client.
     """
     with no_fork():
-        return _shared_client()
+        return _shared_client(detached)
 
 
 @cache
-def _shared_client() -> BlockingClient:
-    from osprotocol._blocking.client import BlockingClient
+def _shared_client(detached: bool) -> BlockingClient:
+    from osprotocol._blocking.client import BlockingClient, DetachedClient
 
-    return BlockingClient()
+    return DetachedClient() if detached else BlockingClient()
 
 
 def start(workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:

@@ -29,9 +29,11 @@ T = TypeVar("T")
 class BlockingClient(ClientMirror):
     """The client for code without an event loop, from `blocking`. It has the members of `Client`, without ``await``."""
 
+    _is_detached = False
+
     @property
     def _route(self) -> Route:
-        return current_route()
+        return current_route(is_detached=self._is_detached)
 
     async def _source(self, client: Client) -> Client:
         return client
@@ -59,7 +61,8 @@ class BlockingClient(ClientMirror):
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
         options = with_caller_labels(runs[0].workflow, runs[0].options)
-        return starts.store(starts.Starts(self._route.for_start(), runs, options, is_many))
+        store = starts.Starts.store if self._is_detached else starts.store
+        return store(starts.Starts(self._route.for_start(), runs, options, is_many))
 
     def schedule(
         self,
@@ -77,6 +80,12 @@ class BlockingClient(ClientMirror):
 
     def __repr__(self) -> str:
         return "<blocking client>"
+
+
+class DetachedClient(BlockingClient):
+    """The client of ``blocking(detached=True)``."""
+
+    _is_detached = True
 
 
 class BlockingRun(Generic[R_co]):

@@ -147,12 +147,12 @@ def has_virtual_time(known: Connected) -> bool:
     return hasattr(known.client, "clock")
 
 
-def current_route() -> Route:
+def current_route(*, is_detached: bool = False) -> Route:
     """Return the route for a call that is made here and now."""
     reject_workflow_code()
     known = connected()
     if known is not None and not known.loop.is_closed():
-        if known.target is not None and is_in_callback() and not has_virtual_time(known):
+        if known.target is not None and (is_detached or is_in_callback()) and not has_virtual_time(known):
             return OwnRoute(known.target)
         if known.process == os.getpid() and known.loop.is_running():
             return route_by_client.get(known.client) or ConnectedRoute(known)
