@@ -98,6 +98,8 @@ def connect_hooked(
     linger_ms: int = limits.LINGER_MS,
     selected: frozenset[str] | None = None,
     recycle: int | None = None,
+    threads: int | None = None,
+    declared: Iterable[str] = (),
     purpose: Literal["service", "one-off", "test"] = "service",
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
@@ -112,7 +114,8 @@ def connect_hooked(
     That is the source of time, that of randomness, how long a waiting run stays in memory (0 unwinds it at every
     wait), and the `selected` workflows, if the worker is to execute only those and the child runs that they start.
     Only a worker with the `purpose` of a service stores declared schedules. One for a test serves all queues.
-    A step process is replaced after `recycle` calls.
+    A step process is replaced after `recycle` calls. At most `threads` sync steps execute at once. The queues in
+    `declared` need no workflow that names them.
     """
     from osprotocol.client import Client
 
@@ -143,7 +146,7 @@ def connect_hooked(
 
         serves_all = purpose == "test" and queues is None
         served = None if serves_all else chosen_queues(queues, "queues")
-        warn_of_undeclared(served or frozenset(), known_queues())
+        warn_of_undeclared(served or frozenset(), {*known_queues(), *declared})
         shown, path, backend, time = _backend_of(address, here)
         client._target = Target(address if address is not None and is_postgres(address) else f"sqlite:{path}")
         engine = EmbeddedEngine(
@@ -151,6 +154,7 @@ def connect_hooked(
             backend=backend,
             durability=durability,
             concurrency=concurrency,
+            threads=threads,
             clock=clock or time,
             ids=ids,
             linger_ms=linger_ms,

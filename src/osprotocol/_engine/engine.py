@@ -124,6 +124,7 @@ class EmbeddedEngine:
         backend: Backend,
         durability: str = "full",
         concurrency: int = 100,
+        threads: int | None = None,
         clock: Clock | None = None,
         ids: Ids | None = None,
         linger_ms: int = limits.LINGER_MS,
@@ -153,6 +154,7 @@ class EmbeddedEngine:
             self.ids,
             self.run_logs,
             concurrency=concurrency,
+            threads=threads,
             linger_s=linger_ms / 1_000,
             queues=queues,
         )

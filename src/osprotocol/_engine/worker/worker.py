@@ -53,6 +53,7 @@ class Worker:
 
     Args:
         concurrency: how many runs execute at once; runs that wait for people or timers do not count.
+        threads: how many sync steps execute at once, if not as many as usual.
         linger_s: seconds that a waiting run stays in memory; 0 is the always-park mode for tests.
         queues: it executes only the workflows of these queues; None for all.
 
@@ -75,6 +76,7 @@ class Worker:
         logs: RunLogs,
         *,
         concurrency: int,
+        threads: int | None = None,
         linger_s: float,
         queues: frozenset[str] | None = None,
     ) -> None:
@@ -107,7 +109,7 @@ class Worker:
         self.call_back = self.callbacks.call_back
         self.remember_options = self.callbacks.remember_options
         self.claimer = Claimer(self, self.warm, concurrency)
-        self.threads = StepThreads(concurrency, self.claimer.on_ready)
+        self.threads = StepThreads(concurrency, self.claimer.on_ready, threads)
         self.processes = StepProcesses()
         self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
         self.claimer.capacity.watch(concurrency)

@@ -42,6 +42,7 @@ class StepThreads(Executor):
     Args:
         concurrency: of the worker. As many steps execute at once and idle threads are kept, or fewer with Django.
         on_recovered: called when `is_exhausted` is no longer true.
+        size: how many steps execute at once, whatever `concurrency` and Django say.
 
     Attributes:
         slots: a step holds one until it ends or is abandoned.
@@ -50,8 +51,8 @@ class StepThreads(Executor):
         is_exhausted: there are more of them than `ABANDONED_THREADS`.
     """
 
-    def __init__(self, concurrency: int, on_recovered: Callable[[], None]) -> None:
-        size = step_threads(concurrency)
+    def __init__(self, concurrency: int, on_recovered: Callable[[], None], size: int | None = None) -> None:
+        size = size or step_threads(concurrency)
         self.slots = Slots(size)
         self.abandoned: dict[asyncio.Future[Any], str] = {}
         self.busy_since: dict[int | None, int] = {}
