@@ -19,6 +19,7 @@ from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
 
 _SHOW_CURSOR = b"\x1b[?25h\r"
+_DAY_S = 86_400
 
 
 class Interrupts:
@@ -62,7 +63,8 @@ class Interrupts:
         self.last_words = "; the next worker continues the runs"
         await self.came.wait()
         if not quiet:
-            say(f"stopping; running steps have {self._grace_s:g} s to finish, press Ctrl-C again to stop immediately")
+            time = f"{self._grace_s:g} s" if self._grace_s < 2 * _DAY_S else f"{self._grace_s / _DAY_S:.0f} days"
+            say(f"stopping; running steps have {time} to finish, press Ctrl-C again to stop immediately")
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
         if self.received is not None:

@@ -9,7 +9,8 @@ import importlib.util
 import os
 import sys
 import traceback
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -127,8 +128,15 @@ def _names(workflows: Sequence[Workflow[..., Any]]) -> str:
 
 
 def _load(place: str) -> ModuleType:
-    try:
+    with importing(place):
         return _import_file(Path(place)) if place.endswith(".py") else _import_module(place)
+
+
+@contextmanager
+def importing(place: str) -> Iterator[None]:
+    """Turn what the import of a user's module raises into an error of the command."""
+    try:
+        yield
     except (OSProtocolError, CommandError):
         raise
     except ModuleNotFoundError as error:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import logging
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, aclosing, nullcontext
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -12,6 +12,7 @@ import typer
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.platform import check_embedded
+from osprotocol.cli.celery import CELERY_GRACE, CeleryApp, start_bridge
 from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -38,16 +39,11 @@ Targets = Annotated[
     typer.Argument(metavar="[TARGET]...", help="module, file.py, module:workflow or file.py:workflow."),
 ]
 
-Concurrency = Annotated[
-    int,
-    typer.Option(
-        "--concurrency", "-c", min=1, help="Number of runs to execute at the same time. Waiting runs do not count."
-    ),
-]
+_CONCURRENCY = "Number of runs to execute at the same time. Waiting runs do not count."
+Concurrency = Annotated[int, typer.Option("--concurrency", "-c", min=1, help=_CONCURRENCY)]
 
-Grace = Annotated[
-    str, typer.Option("--grace", metavar="DURATION", help="Time that running steps have to finish when osp stops.")
-]
+_GRACE = "Time that running steps have to finish when osp stops."
+Grace = Annotated[str, typer.Option("--grace", metavar="DURATION", help=_GRACE)]
 DEFAULT_GRACE = f"{limits.SHUTDOWN_GRACE_MS // 1_000}s"
 
 
@@ -56,11 +52,22 @@ async def worker(
     session: Session,
     targets: Targets = None,
     queue: Queues = None,
-    concurrency: Concurrency = 100,
-    grace: Grace = DEFAULT_GRACE,
+    celery: CeleryApp = None,
+    concurrency: Annotated[
+        int | None,
+        typer.Option(
+            "--concurrency", "-c", min=1, help=f"{_CONCURRENCY} Default: 100. With --celery: the pool's size."
+        ),
+    ] = None,
+    grace: Annotated[
+        str | None,
+        typer.Option("--grace", metavar="DURATION", help=f"{_GRACE} Default: {DEFAULT_GRACE}; with --celery, a year."),
+    ] = None,
     recycle: Annotated[
         int | None,
-        typer.Option("--recycle", metavar="N", min=1, help="Replace a step process (process=True) after N steps."),
+        typer.Option(
+            "--recycle", metavar="N", min=1, help="Replace a step process (process=True or --celery) after N steps."
+        ),
     ] = None,
     keep: Keep = None,
     health: Annotated[
@@ -83,38 +90,53 @@ async def worker(
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
     check_embedded(needs_file_locks=not session.is_shared)
     targets = or_project(targets)
-    if not targets and has_app():
+    if not (targets or celery) and has_app():
         raise CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
-    if not targets:
+    if not (targets or celery):
         raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
+    if grace is None:
+        grace = CELERY_GRACE if celery else DEFAULT_GRACE
     grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
     if reload and not is_supervised():
         return supervise(targets)
     share_memory()
     with _health_server(health) as probes:  # first: importing the targets can take long
-        selected = load_selection(targets)
-        served = served_by(targets, selected, queue)
-        if not served.workflows:
-            queues = ",".join(sorted(known_queues()))
-            raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
-        settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
-        show_warnings()
-        if recycle is not None and not _has_process_steps():
-            logging.getLogger("osprotocol").warning(
-                "--recycle affects only tasks and steps with process=True, and the targets declare none"
-            )
+        settings: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
+        if celery:
+            bridge, served = start_bridge(session, celery, targets, queue, concurrency, recycle)
+            settings |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size, "declared": bridge.queues}
+        else:
+            settings["selected"] = load_selection(targets)
+            bridge, served = None, served_by(targets, settings["selected"], queue)
+            _check_served(served, recycle)
         if process_exit.is_ours:
             gc.freeze()  # or every thousand runs, a full collection walks all imported modules
         with Interrupts(grace_s) as interrupts:
             async with (
-                session.connect(worker=True, create=True, queues=served.queues, recycle=recycle, **settings) as client,
+                nullcontext() if bridge is None else aclosing(bridge),
+                session.connect(worker=True, create=True, queues=served.queues, **settings) as client,
                 pruning(client, retention),
             ):
                 if probes is not None:
                     probes.watch(embedded_engine_of(client))
+                if bridge is not None:
+                    bridge.follow(client)
                 _announce(session, served, None if probes is None else probes.url)
                 await interrupts.wait_for_stop(quiet=session.json)
+                if bridge is not None and interrupts.received is not None:
+                    bridge.celery.tell("announce_stop", interrupts.received.name)
     return ExitCode.SUCCESS
+
+
+def _check_served(served: Served, recycle: int | None) -> None:
+    if not served.workflows:
+        queues = ",".join(sorted(known_queues()))
+        raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
+    show_warnings()
+    if recycle is not None and not _has_process_steps():
+        logging.getLogger("osprotocol").warning(
+            "--recycle affects only tasks and steps with process=True, and the targets declare none"
+        )
 
 
 def _health_server(address: str | None) -> AbstractContextManager[HealthServer | None]:

@@ -1,0 +1,213 @@
+"""The program that `osp worker --celery` starts: ``celery worker``, with a pipe to that command as its broker.
+
+It reads the names of `Consumer`'s methods with their arguments, and writes the number and outcome of each delivery.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from multiprocessing.connection import Connection
+from typing import Any, NoReturn
+
+from billiard.einfo import ExceptionWithTraceback
+from celery import platforms, signals, states
+from celery.exceptions import Ignore, NotRegistered, Retry, Terminated
+from celery.utils.serialization import get_pickled_exception
+from celery.utils.time import rate
+from celery.worker import state
+from celery.worker.pidbox import Pidbox
+from celery.worker.request import Request
+from kombu.utils import json
+from kombu.utils.encoding import safe_repr
+
+from osprotocol.celery._messages import KEY, REQUEUED, readable
+from osprotocol.celery._transport import Channel
+
+
+class Consumer:
+    """Hands messages to Celery's consumer, and reports what becomes of them."""
+
+    def __init__(self, pipe: Connection) -> None:
+        self._pipe, self._pid, self._parent = pipe, os.getpid(), os.getppid()
+        self._url = os.environ["OSP_URL"]
+        self._lock = threading.Lock()  # a pool of threads reports from each
+        self._requests: dict[int, Any] = {}
+        """The deliveries without an outcome; None until Celery has accepted the message."""
+        self._requeued: set[int] = set()
+        signals.celeryd_init.connect(self._on_init, weak=False)
+
+    def _on_init(self, conf: Any, **_: Any) -> None:
+        os.environ["OSP_URL"] = self._url  # `--db` takes precedence over Django's settings
+        conf.broker_connection_retry = conf.broker_connection_retry_on_startup = False  # it would drop its deliveries
+        signals.worker_ready.connect(self._on_ready)
+        signals.task_received.connect(self._on_received)
+        signals.task_revoked.connect(self._on_revoked)
+        signals.task_unknown.connect(self._on_discarded)
+        signals.task_rejected.connect(self._on_discarded)
+
+    def _on_ready(self, sender: Any, **_: Any) -> None:
+        self._celery, app = sender, sender.app
+        self._handle = sender.create_task_handler()
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            signal.signal(number, self._on_signal)
+        sender.hub.add_reader(self._pipe.fileno(), self._read)
+        tasks = {
+            name: (bool(task.acks_late), 0 if sender.disable_rate_limits else rate(task.rate_limit))
+            for name, task in app.tasks.items()
+        }
+        self._pipe.send((sender.pool.limit, list(app.amqp.queues.consume_from), tasks))
+
+    def _on_signal(self, number: int, frame: object) -> None:
+        """Keep working until the command says stop, so that time limits and revocations apply during a shutdown."""
+        if number == signal.SIGTERM and os.getpid() == self._pid:
+            os.kill(self._parent, number)
+
+    def _read(self) -> None:
+        try:
+            method, *arguments = self._pipe.recv()
+        except (EOFError, OSError):
+            self.kill()
+        getattr(self, method)(*arguments)
+
+    def deliver(self, number: int, text: str, is_redelivered: bool) -> None:
+        """Execute a task."""
+        self._process(number, text, is_redelivered, self._handle)
+
+    def announce_cancel(self, number: int, text: str) -> None:
+        """Tell the result backend and the signals that the run of a task was cancelled."""
+        self._process(number, text, False, self._announce_cancel)
+
+    def _process(self, number: int, text: str, is_redelivered: bool, handle: Callable[[Any], None]) -> None:
+        self._requests[number] = None
+        try:
+            raw, tasks = json.loads(text), self._celery.task_consumer
+            raw["properties"]["delivery_tag"] = number
+            raw["properties"]["delivery_info"]["redelivered"] = is_redelivered
+            raw["properties"].pop(KEY, None)
+            message = tasks.channel.Message(raw, channel=tasks.channel, accept=tasks.accept)
+            handle(message)
+            if self._requests.get(number, True) is None:
+                message.decode()  # Celery has only logged why it cannot
+                raise message.errors[0][1] if message.errors else ValueError("Celery has discarded the message")
+        except Exception as error:  # noqa: BLE001 - one message must not end the worker
+            self._fail(number, error)
+
+    def _announce_cancel(self, message: Any) -> None:
+        app, headers = self._celery.app, message.headers
+        if headers["task"] in app.tasks:
+            Request(message, app=app, hostname=self._celery.hostname)._announce_revoked("revoked", False, None, False)
+        else:
+            app.backend.mark_as_revoked(headers["id"], "revoked")
+        self._report(message.delivery_tag, states.REVOKED)
+
+    def abort(self, number: int) -> None:
+        """Terminate a task whose run was cancelled or lost."""
+        if (request := self._requests.get(number)) is None:
+            return
+        if not request.time_start:
+            self._celery.hub.call_later(0.05, self.abort, number)
+            return
+        with suppress(NotImplementedError):  # a thread runs on
+            request.cancel(self._celery.pool, emit_retry=False)
+            self._report(number, states.REVOKED)
+
+    def control(self, text: str) -> None:
+        """Obey a revocation."""
+        Pidbox(self._celery).node.handle_message(json.loads(text))
+
+    def announce_stop(self, signal_name: str) -> None:
+        """Say that no more tasks will come."""
+        signals.worker_shutting_down.send(sender=self._celery.hostname, sig=signal_name, how="Warm", exitcode=0)
+
+    def stop(self) -> None:
+        """Shut down, now that all tasks have ended."""
+        state.should_stop = 0
+
+    def kill(self) -> NoReturn:
+        """End at once, with all tasks: other workers take over their runs."""
+        for pid in {*self._celery.pool.info.get("processes", ())} - {self._pid}:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        os._exit(1)
+
+    def _on_received(self, request: Any, **_: Any) -> None:
+        number = request.message.delivery_tag
+        self._requests[number] = request
+        request.on_reject = lambda _logger, _errors, requeue: requeue and self._requeued.add(number)
+        request.on_success = partial(self._on_success, request, request.on_success)
+        request.on_failure = partial(self._on_failure, request, request.on_failure)
+
+    def _on_success(self, request: Any, original: Callable[..., None], returned: Any, **options: Any) -> None:
+        if not isinstance(returned, tuple):  # a pool of threads passes what escapes the tracer
+            return request.on_failure(returned)
+        try:
+            original(returned, **options)
+        finally:
+            has_failed, value, _ = returned
+            if has_failed:
+                self._report_exception(request, value)
+            else:
+                self._report(request.message.delivery_tag, states.SUCCESS, None if request.ignore_result else value)
+
+    def _on_failure(self, request: Any, original: Callable[..., None], info: Any, *args: Any, **options: Any) -> None:
+        try:
+            original(info, *args, **options)
+        finally:
+            self._report_exception(request, info)
+
+    def _report_exception(self, request: Any, info: Any) -> None:
+        number, error = request.message.delivery_tag, info.exception
+        error = error.exc if isinstance(error, ExceptionWithTraceback) else error
+        if number in self._requeued:
+            self._report(number, REQUEUED)
+        elif isinstance(error, Retry | Ignore):
+            self._report(number, states.RETRY if isinstance(error, Retry) else states.IGNORED, _text_of(error))
+        elif isinstance(error, Terminated):
+            self._report(number, states.REVOKED, "revoked")
+        else:
+            self._fail(number, get_pickled_exception(error), info.traceback)
+
+    def _on_revoked(self, request: Any, expired: bool, **_: Any) -> None:
+        self._report(request.properties["delivery_tag"], states.REVOKED, "expired" if expired else "revoked")
+
+    def _on_discarded(self, message: Any, exc: Exception | None, name: str | None = None, **_: Any) -> None:
+        if exc is not None:
+            self._fail(message.delivery_tag, NotRegistered(name) if name else exc)
+
+    def _fail(self, number: int, error: BaseException, traceback: str = "") -> None:
+        self._report(number, states.FAILURE, _text_of(error), error=type(error).__name__, traceback=traceback)
+
+    def _report(self, number: int, state: str, text: str | None = None, **details: str) -> None:
+        """Write the outcome of a delivery, unless it has one."""
+        outcome = {name: readable(one) for name, one in {"state": state, "text": text, **details}.items() if one}
+        with self._lock:
+            self._requeued.discard(number)
+            if self._requests.pop(number, False) is not False:
+                self._pipe.send((number, outcome))
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # noqa: BLE001 - the application's class may raise anything
+        return safe_repr(error)
+
+
+def main() -> None:
+    """Run Celery's command with the arguments after the first, which is the descriptor of the pipe."""
+    from celery.__main__ import main as celery
+
+    platforms.set_pdeathsig("SIGKILL")
+    pipe = Connection(int(sys.argv[1]))
+    os.set_inheritable(pipe.fileno(), False)
+    os.register_at_fork(after_in_child=pipe.close)
+    sys.argv[:2] = ["celery"]
+    Channel.is_in_worker = True
+    Consumer(pipe)
+    celery()

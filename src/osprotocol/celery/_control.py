@@ -1,0 +1,58 @@
+"""The sender's side of remote control: `ping` and `revoke`."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from celery.utils.functional import maybe_list
+from kombu.matcher import match
+from kombu.utils import json
+
+from osprotocol import blocking
+from osprotocol.celery._messages import ID, OWN_QUEUE, REVOKE, label_for, readable, remote
+from osprotocol.errors import InvalidTransitionError
+
+
+def send(command: dict[str, Any]) -> list[dict[str, Any]]:
+    """Carry out a command, and return the replies of the workers."""
+    method = command["method"]
+    if method in ("revoke", "terminate", "revoke_by_stamped_headers"):
+        _revoke(command)
+    elif method != "ping":
+        raise NotImplementedError(
+            f"osprotocol.celery does not support the remote control command {method!r}, only ping and revoke; "
+            "use 'osp workers', 'osp list' or the console"
+        )
+    nodes = _nodes(command) if command.get("reply_to") else []
+    return [{node: {"ok": "pong" if method == "ping" else "flagged as revoked"}} for node in nodes]
+
+
+def _nodes(command: dict[str, Any]) -> list[str]:
+    """Return the names of the healthy workers that a command is for."""
+    nodes = [
+        f"celery@{one.name.rpartition(':')[0]}"
+        for one in blocking(detached=True).workers()
+        if one.status == "alive" and OWN_QUEUE in one.queues and one.problem is None
+    ]
+    if command["destination"]:
+        return [node for node in nodes if node in command["destination"]]
+    return [node for node in nodes if not command["matcher"] or match(node, command["pattern"], command["matcher"])]
+
+
+def _revoke(command: dict[str, Any]) -> None:
+    """Store a revocation for all workers to read, and cancel the runs that no worker has taken."""
+    from celery.worker.state import REVOKE_EXPIRES
+
+    client, stored = blocking(detached=True), json.dumps(command | {"reply_to": None})
+    record = remote(REVOKE, REVOKE_EXPIRES).with_options(queue=OWN_QUEUE)
+    client.start(record, "", readable(command["arguments"])[:1_024], stored)
+    for task_id in maybe_list(command["arguments"].get("task_id")) or ():
+        for found in client.runs(label=f"{ID}={label_for(task_id)}", status="pending"):
+            with suppress(InvalidTransitionError):  # it has ended meanwhile
+                run = client.get(found.id)
+                run.pause("revoked")  # a cancel would terminate a task that has begun meanwhile
+                if run.attempt:
+                    run.resume()
+                else:
+                    run.cancel("revoked")

@@ -1,0 +1,37 @@
+"""The version of Celery that the bridge needs, and the undocumented names that it uses."""
+
+from __future__ import annotations
+
+from pkgutil import resolve_name
+
+from osprotocol.errors import MissingExtraError
+
+VERSION = (5, 7)
+SENDER_INTERNALS = (
+    "celery._state:_get_active_apps",
+    *(f"kombu.transport.virtual:Channel.{name}" for name in ("_get", "_put", "_lookup", "_purge", "_has_queue")),
+)
+WORKER_INTERNALS = (
+    "celery.worker.pidbox:Pidbox",
+    "celery.worker.state:should_stop",
+    "celery.worker.consumer:Consumer.create_task_handler",
+    *(f"celery.worker.request:Request.{name}" for name in ("_announce_revoked", "cancel", "on_reject", "on_success")),
+)
+
+
+def check_celery(internals: tuple[str, ...] = SENDER_INTERNALS) -> None:
+    """Raise `ImportError` unless the installed Celery fits."""
+    try:
+        import celery
+    except ImportError:
+        raise MissingExtraError("the Celery bridge", "celery", "celery") from None
+    advice = "install 'celery~={}.{}.0'".format(*VERSION)
+    if celery.VERSION[:2] != VERSION:
+        raise ImportError(f"osprotocol.celery does not work with Celery {celery.__version__}; {advice}")
+    for name in internals:
+        try:
+            resolve_name(name)
+        except (ImportError, AttributeError):
+            raise ImportError(
+                f"osprotocol.celery needs {name}, which is missing; {advice} or upgrade osprotocol"
+            ) from None

@@ -1,0 +1,92 @@
+"""The settings of Celery that the bridge cannot honour."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Any
+
+from celery import signals
+from celery.app.defaults import DEFAULTS
+from kombu.utils.imports import symbol_by_name
+
+_NO_BROKER = "there is no broker; OSP_URL chooses the database"
+_NO_EVENTS = "no events are sent; use the console in place of Flower"
+_NO_PREFETCH = "a worker takes a task when it has room for it"
+_NO_PRIORITY = "give urgent tasks their own queue"
+_WITHOUT_EFFECT = {
+    **{
+        name: _NO_BROKER
+        for name in DEFAULTS
+        if name.startswith("broker_") and "transport" not in name and "pool" not in name
+    },
+    **dict.fromkeys(("worker_send_task_events", "task_send_sent_event"), _NO_EVENTS),
+    **dict.fromkeys(("worker_prefetch_multiplier", "worker_disable_prefetch", "worker_eta_task_limit"), _NO_PREFETCH),
+    **dict.fromkeys(("task_default_priority", "task_queue_max_priority", "task_inherit_parent_priority"), _NO_PRIORITY),
+    **dict.fromkeys(("beat_schedule_filename", "beat_sync_every"), "schedules are in the database"),
+    **dict.fromkeys(
+        ("worker_enable_remote_control", "beat_enable_remote_control"), "workers obey only ping and revoke"
+    ),
+    **dict.fromkeys(("worker_soft_shutdown_timeout", "worker_enable_soft_shutdown_on_idle"), "use --grace"),
+    "worker_cancel_long_running_tasks_on_connection_loss": "a task is terminated when its worker loses its run",
+}
+_SILENT_SIGNALS = ("beat_init", "beat_embedded_init", "heartbeat_sent")
+
+
+def has_own_scheduler(app: Any) -> bool:
+    """Return whether an application's schedules are left to ``celery beat``."""
+    name = str(app.conf.beat_scheduler).replace(":", ".")
+    return name not in ("celery.beat.PersistentScheduler", "celery.beat.Scheduler")
+
+
+def errors_of(app: Any) -> Iterator[str]:
+    """Yield what keeps a worker from starting."""
+    from celery.backends.rpc import RPCBackend
+    from celery.bootsteps import ConsumerStep
+
+    conf = app.conf
+    if "osprotocol" not in str(conf.broker_transport):
+        yield "broker_transport must be 'osprotocol.celery:Transport'"
+        return
+    for connection in (app.connection_for_read(), app.connection_for_write()):
+        if connection.transport_cls != conf.broker_transport or connection.alt:
+            yield f"broker_url {connection.as_uri()} overrides broker_transport; remove it, also from CELERY_BROKER_URL"
+            break
+    if conf.task_protocol != 2:
+        yield "task_protocol must be 2"
+    if any(green in str(conf.worker_pool) for green in ("gevent", "eventlet")):
+        yield f"worker_pool {conf.worker_pool!r} is not supported; use 'threads' or 'prefork'"
+    if isinstance(app.backend, RPCBackend):
+        yield "result_backend rpc:// needs a broker; use a database or a cache"
+    for step in map(symbol_by_name, app.steps["consumer"]):
+        if issubclass(step, ConsumerStep):
+            yield f"the bootstep {step.__name__} consumes from a broker; run it in a program of its own"
+    for queue in app.amqp.queues.values():
+        if queue.exchange and queue.exchange.type == "fanout":
+            yield f"task_queues has the broadcast queue {queue.alias or queue.name!r}; use a queue for each worker"
+    for name, task in app.tasks.items():
+        if task.Strategy != app.Task.Strategy:
+            yield f"the task {name} has its own Strategy, so its outcome is unknown; use an ordinary task"
+
+
+def warnings_of(app: Any) -> Iterator[str]:
+    """Yield what has no effect, or another one than with a broker."""
+    conf = app.conf
+    for name, why in _WITHOUT_EFFECT.items():
+        if conf.get(name) != DEFAULTS[name]:
+            yield f"{name} has no effect: {why}"
+    for name in sorted(conf.broker_transport_options.keys() - {"atomic"}):
+        yield f"{name!r} in broker_transport_options has no effect: the only option is 'atomic'"
+    for queue in app.amqp.queues.values():
+        if queue.queue_arguments or queue.message_ttl or queue.max_length or queue.max_priority:
+            yield f"the arguments of {queue.name!r} in task_queues have no effect: there is no broker"
+    if has_own_scheduler(app):
+        yield f"beat_scheduler is {conf.beat_scheduler}, so workers send no periodic tasks: keep 'celery beat' running"
+    for step in map(symbol_by_name, (*app.steps["worker"], *app.steps["consumer"])):
+        yield f"the bootstep {step.__name__} runs, but bootsteps get no events, gossip or command-line options"
+    for name in _SILENT_SIGNALS:
+        if getattr(signals, name).receivers:
+            yield f"the signal {name} is never sent"
+    for name in ("REMAP_SIGTERM", "CELERY_WORKER_HOSTNAME"):
+        if os.environ.get(name):
+            yield f"the variable {name} has no effect"

@@ -1,0 +1,116 @@
+"""`Tasks`: defines a task of ours for each of Celery's, whose step lasts while Celery's pool executes it."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from celery import states
+from celery.exceptions import reraise
+
+from osprotocol import Context, blocking, current_step, task
+from osprotocol.celery._messages import REQUEUED, THROTTLED, Hidden
+from osprotocol.celery._process import CeleryProcess, Outcome
+from osprotocol.errors import InvalidTransitionError, RecordedTraceback
+
+BY_CELERY = "celery"
+"""Who cancels the run of a task that Celery has reported as revoked."""
+_LOOK_S = 0.1
+_SHORT_WAIT_S = 0.25
+
+
+class Throttle:
+    """Keeps tasks from occupying the pool while they wait for a rate limit, which Celery itself enforces."""
+
+    def __init__(self, per_second: float) -> None:
+        self._interval_s = 1 / per_second
+        self._lock = threading.Lock()
+        self._free_at = self._booked_until = float("-inf")
+
+    def wait_s(self, now: float, *, has_waited: bool) -> float:
+        """Return 0 if a task may go to Celery. Otherwise book a turn for it, and return the time until then."""
+        with self._lock:
+            turn = max(now, self._free_at, self._booked_until)
+            if (self._free_at if has_waited else turn) <= now + _SHORT_WAIT_S:
+                self._free_at = max(now, self._free_at) + self._interval_s
+                return 0
+            self._booked_until = turn + self._interval_s
+            return turn - now
+
+
+class Tasks:
+    """The tasks of one worker.
+
+    Args:
+        celery: executes them.
+        queue: is declared for them. Each run has the queue of its message.
+        before_delivery: is called in the step.
+    """
+
+    def __init__(self, celery: CeleryProcess, queue: str, before_delivery: Callable[[], None]) -> None:
+        self._celery, self._queue, self._before_delivery = celery, queue, before_delivery
+
+    def define(self, name: str, acks_late: bool = True, per_second: float = 0) -> None:
+        """Define one."""
+        throttle = Throttle(per_second) if per_second else None
+
+        def deliver(args: str, kwargs: str, message: Hidden, *, after: str = "") -> Any:
+            """A Celery task. Send it with Celery."""
+            if throttle and (wait_s := throttle.wait_s(time.monotonic(), has_waited=THROTTLED in after)):
+                return {"state": THROTTLED, "seconds": str(wait_s)}
+            return self._deliver(message, is_requeued=REQUEUED in after)
+
+        defined = task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
+        defined.function = _until_settled(defined.function)
+
+    def _deliver(self, message: str, *, is_requeued: bool) -> Outcome:
+        step = current_step()
+        self._before_delivery()
+        number, future = self._celery.ask("deliver", message, is_requeued or step.attempt > 1)
+        while not (future.done() or step.cancelled.is_set()):
+            with suppress(TimeoutError):
+                future.result(_LOOK_S)
+        if not future.done():
+            self._celery.tell("abort", number)
+        outcome = future.result()
+        if outcome["state"] == states.REVOKED and not step.cancelled.is_set():
+            with suppress(InvalidTransitionError):
+                blocking().get(step.run_id).cancel(outcome["text"], by=BY_CELERY)
+        return outcome | {"run": step.run_id} if outcome["state"] in (states.FAILURE, states.REVOKED) else outcome
+
+
+def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
+    """Repeat the step of a task until its message has an outcome.
+
+    The step returns a failure instead of raising it: one that raises during a shutdown would count as interrupted.
+    """
+
+    @functools.wraps(run_step)
+    async def run(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
+        outcome = await run_step(ctx, *args, **kwargs)
+        for turn in itertools.count(1):
+            if not isinstance(outcome, dict) or "state" not in outcome:
+                return outcome  # a person has skipped the step
+            if outcome["state"] in (REQUEUED, THROTTLED):
+                await ctx.sleep(float(outcome.get("seconds", min(turn * _LOOK_S, 60))))
+            elif "run" not in outcome or outcome["run"] == ctx.id:  # otherwise a person has retried that run
+                break
+            outcome = await run_step(ctx, *args, **kwargs | {"after": f"{outcome['state']} {turn}"})
+        if outcome["state"] == states.FAILURE:
+            _raise(outcome)
+        return outcome
+
+    return run
+
+
+def _raise(outcome: Outcome) -> None:
+    """Raise an exception with the name, text and traceback of a task's own."""
+    kind = type(outcome["error"], (Exception,), {"__module__": "builtins"})
+    error = kind(outcome.get("text", ""))
+    error.__cause__ = RecordedTraceback(outcome["traceback"]) if "traceback" in outcome else None
+    reraise(kind, error)  # a traceback with only our frames is not recorded

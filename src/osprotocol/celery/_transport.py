@@ -1,0 +1,187 @@
+"""The Kombu transport: it stores each message as a run."""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import cache
+from typing import Any, ClassVar, NoReturn
+from uuid import uuid4
+
+from celery import current_app, current_task
+from celery._state import _get_active_apps
+from celery.exceptions import ImproperlyConfigured
+from celery.utils.saferepr import saferepr
+from kombu import serialization
+from kombu.transport import virtual
+from kombu.utils import json
+
+from osprotocol import blocking
+from osprotocol.celery import _control
+from osprotocol.celery._messages import ID, KEY, RETRY, label_for, name_for, readable, remote
+from osprotocol.celery._settings import has_own_scheduler
+from osprotocol.errors import IdempotencyConflictError, StoreError, UnreachableError
+
+Message = dict[str, Any]
+
+
+def _refuse(what: str, advice: str) -> NoReturn:
+    raise NotImplementedError(f"osprotocol.celery does not support {what}; {advice}")
+
+
+class Channel(virtual.Channel):
+    """Sends tasks and commands. Nothing is consumed from it: the bridge hands each message to the worker."""
+
+    supports_fanout = True
+    is_in_worker: ClassVar[bool] = False
+
+    def _put(self, queue: str, message: Message, **_: Any) -> None:
+        headers, properties = message["headers"], message["properties"]
+        if not {"task", "id"} <= headers.keys():
+            _refuse("messages other than tasks", "use task_protocol = 2, and a result backend other than rpc://")
+        app = _app_of(headers["task"])
+        sender = current_task.request if current_task else None
+        if headers.get("celery_beat_task") and not (KEY in properties or self.is_in_worker or has_own_scheduler(app)):
+            _refuse("'celery beat' unless beat_scheduler is set", "stop it: 'osp worker --celery' sends these tasks")
+        if properties["priority"]:
+            _warn_of_priority(headers["task"])
+        # Kombu passes the same properties when it repeats a send that may have been committed.
+        key = properties.setdefault(KEY, uuid4().hex)
+        labels = {ID: label_for(headers["id"])} | ({RETRY: str(headers["retries"])} if headers.get("retries") else {})
+        workflow = remote(name_for(headers["task"]), app.conf.result_expires or None).with_options(
+            key=f"{key}/{name_for(queue)}", queue=name_for(queue), start_at=_instant(headers.get("eta")), labels=labels
+        )
+        shown = [_shown(headers, sender, part) for part in ("args", "kwargs")]
+        is_atomic = self._is_atomic() and not _continues(headers, sender)
+        with suppress(IdempotencyConflictError):  # it was committed; only its delivery tag or its ID is new
+            blocking(detached=not is_atomic).start(workflow, *shown, json.dumps(message))
+
+    def _is_atomic(self) -> bool:
+        if not self.connection.client.transport_options.get("atomic"):
+            return False
+        if "django.apps" not in sys.modules or not sys.modules["django.apps"].apps.is_installed("osprotocol.django"):
+            raise ImproperlyConfigured("the transport option 'atomic' needs 'osprotocol.django' in INSTALLED_APPS")
+        return True
+
+    def basic_publish(self, message: Message, exchange: str, routing_key: str, **options: Any) -> None:
+        name = message["headers"].get("task")
+        app = _app_of(name)
+        if exchange == app.conf.event_exchange:
+            return  # nobody can listen, as the worker says at its start
+        if exchange and name:
+            for queue in list(app.amqp.queues.values()):  # a broker would know the bindings that workers declare
+                self.connection.client.Producer(self, auto_declare=False).maybe_declare(queue)
+            if not self._lookup(exchange, routing_key):
+                problem = f"no queue is bound to the exchange {exchange!r} with the routing key {routing_key!r}"
+                raise ImproperlyConfigured(f"cannot send {name}: {problem}; add one to task_queues")
+        super().basic_publish(message, exchange, routing_key, **options)
+
+    def _put_fanout(self, exchange: str, message: Message, routing_key: str, **_: Any) -> None:
+        if not exchange.endswith(".pidbox"):
+            _refuse(f"the broadcast exchange {exchange!r}", "send the task to a queue of each worker")
+        command = self.Message(message, channel=self, accept=[message["content-type"]]).decode()  # just encoded here
+        answers = _control.send(command)
+        if reply_to := command.get("reply_to"):
+            serializer = serialization.registry.type_to_name[message["content-type"]]
+            for answer in answers:
+                kind, encoding, body = serialization.dumps(answer, serializer)
+                reply = self.prepare_message(body, None, kind, encoding, {"ticket": command["ticket"]})
+                reply["properties"]["delivery_tag"] = uuid4().hex
+                _replies.setdefault("{routing_key}.{exchange}".format(**reply_to), []).append(reply)
+
+    def _get(self, queue: str, timeout: float | None = None) -> Message:
+        if not queue.endswith(".pidbox"):
+            _refuse_consumer(queue)
+        if not _replies.get(queue):
+            raise virtual.Empty
+        return _replies[queue].pop(0)
+
+    def after_reply_message_received(self, queue: str) -> None:
+        _replies.pop(queue, None)
+
+    def basic_consume(self, queue: str, no_ack: bool, callback: Callable[..., Any], *args: Any, **options: Any) -> None:
+        if not (self.is_in_worker or queue.endswith(".pidbox")):
+            _refuse_consumer(queue)
+        super().basic_consume(queue, no_ack, callback, *args, **options)
+
+    def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
+        """Do nothing: a run ends with the outcome of its task."""
+
+    def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
+        """Do nothing: the outcome of a task says whether it is requeued."""
+
+    def _queue_bind(self, *_: Any) -> None:
+        """Do nothing: the bindings are in this process."""
+
+    def _purge(self, queue: str) -> NoReturn:
+        _refuse("purge", "cancel the waiting runs in the console, or with client.cancel_many(status='pending', ...)")
+
+    def _has_queue(self, queue: str, **_: Any) -> NoReturn:
+        _refuse("asking for the length of a queue", "see the console, or the metrics of 'osp serve'")
+
+
+class Transport(virtual.Transport):
+    """The value of Celery's setting ``broker_transport``. It finds the database as `osprotocol.blocking` does.
+
+    With ``broker_transport_options = {"atomic": True}``, a task that is sent in Django's ``atomic()`` is committed or
+    rolled back with that block.
+    """
+
+    Channel = Channel
+    driver_type = driver_name = "osprotocol"
+    can_parse_url = True
+    default_connection_params: ClassVar[dict[str, str]] = {}
+    polling_interval = 0.05
+    connection_errors = (*virtual.Transport.connection_errors, StoreError, UnreachableError)
+    implements = virtual.Transport.implements.extend(asynchronous=True)  # the worker then uses its event loop
+
+
+_replies: dict[str, list[Message]] = {}
+"""By the queue of the thread that has asked. It reads them on another connection."""
+
+
+def _refuse_consumer(queue: str) -> NoReturn:
+    advice = "run 'osp worker --celery' in place of 'celery worker'; Flower and the rpc:// backend need a broker"
+    _refuse(f"consuming from {queue!r}", advice)
+
+
+def _app_of(name: str | None) -> Any:
+    """Return the application that sends a task. Kombu does not know it, and `current_app` differs among threads."""
+    apps = [app for app in _get_active_apps() if app.configured and "osprotocol" in str(app.conf.broker_transport)]
+    if len(apps) == 1:
+        return apps[0]
+    return max(apps, key=lambda app: (name in app.tasks, app == current_app), default=current_app)
+
+
+def _continues(headers: Message, sender: Any) -> bool:
+    """Return whether a message is from `retry` or `replace`. Both send and then raise, which rolls back."""
+    return sender is not None and bool(
+        headers["id"] == sender.id or (headers.get("replaced_task_nesting") or 0) > sender.replaced_task_nesting
+    )
+
+
+def _shown(headers: Message, sender: Any, part: str) -> str:
+    """Return the arguments as people may see them. Celery forgets a custom `argsrepr` in a retry."""
+    name = f"{part}repr"
+    if sender is not None and headers["id"] == sender.id and sender.get(name) is not None:
+        plain = saferepr(sender.get(part), current_app.amqp.argsrepr_maxsize, current_app.conf.task_repr_maxlevels)
+        if str(sender.get(name)).translate(_NO_BRACKETS) != plain.translate(_NO_BRACKETS):
+            headers[name] = sender.get(name)
+    return readable(headers.get(name) or "")
+
+
+_NO_BRACKETS = str.maketrans("", "", "()[],")
+"""A tuple arrives as a list."""
+
+
+def _instant(text: str | None) -> datetime | None:
+    moment = datetime.fromisoformat(text) if text else None
+    return moment and moment.replace(tzinfo=moment.tzinfo or UTC)
+
+
+@cache
+def _warn_of_priority(name: str) -> None:
+    logging.getLogger("osprotocol").warning("the priority of %s has no effect; give urgent tasks their own queue", name)
