@@ -149,7 +149,7 @@ WHERE owner IS NOT NULL AND owner NOT IN (SELECT key FROM workers WHERE status =
 -- name: all_workers
 SELECT w.key, w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,
        w.queues, (SELECT count(*) FROM runs WHERE owner = w.key), (SELECT min(updated_at) FROM runs WHERE owner = w.key)
-FROM workers w ORDER BY w.key DESC LIMIT ?;
+FROM workers w WHERE w.status = 'alive' OR w.key IN (SELECT key FROM workers ORDER BY key DESC LIMIT ?) ORDER BY w.key DESC;
 
 -- name: worker_status
 SELECT status FROM workers WHERE key = ?;
