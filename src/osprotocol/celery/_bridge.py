@@ -6,7 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import aclosing, suppress
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
@@ -61,6 +61,7 @@ class Feed:
 
     async def read(self, client: Client) -> float:
         """Handle the new runs, and return when to read again."""
+        began = time.monotonic()
         async with self._lock:
             if time.monotonic() - self.read_at > _FRESH_S:
                 now, found = datetime.now(UTC), set()
@@ -71,7 +72,7 @@ class Feed:
                         with suppress(RunNotFoundError):
                             await self._handle(run)
                 self._after, self._seen, self.read_at = now - _OVERLAP, found, time.monotonic()
-        return _POLL_S
+        return min(max(_POLL_S, 10 * (time.monotonic() - began)), 10)
 
 
 class Bridge:
@@ -124,6 +125,7 @@ class Bridge:
 
     def follow(self, client: Client) -> None:
         """Watch the database for what concerns Celery, until `aclose`."""
+        self.celery.tell("announce_ready")
         self._client.set_result(client)
         cancels = Feed(self._on_cancel, "ended_after", _CANCELS_KEPT, status="cancelled")
         jobs: list[Callable[[Client], Awaitable[float]]] = [self._revocations.read, cancels.read, self._tidy]
@@ -146,8 +148,7 @@ class Bridge:
 
     async def _message_of(self, run_id: str) -> str:
         run = await (await self._client).get(run_id)
-        async with aclosing(run.events()) as events:
-            created = await anext(events)
+        created = await anext(run.events())
         return str((await run.read_value(created.large) if created.large else created.data["input"])["message"])
 
     async def _on_revocation(self, run: RunSnapshot) -> None:
@@ -155,7 +156,7 @@ class Bridge:
 
     async def _on_cancel(self, run: RunSnapshot) -> None:
         if ID in run.labels and run.queue in self.queues and run.cancelled_by != BY_CELERY and not run.successor:
-            await (await self._client).start(self._announce.with_options(key=run.id), run.id)
+            await (await self._client).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
 
     async def _tidy(self, client: Client) -> float:
         """Take the tasks that no worker knows, so that Celery fails them. Return when to look again."""

@@ -42,16 +42,16 @@ class Consumer:
         self._requeued: set[int] = set()
         signals.celeryd_init.connect(self._on_init, weak=False)
 
-    def _on_init(self, conf: Any, **_: Any) -> None:
+    def _on_init(self, instance: Any, conf: Any, **_: Any) -> None:
         os.environ["OSP_URL"] = self._url  # `--db` takes precedence over Django's settings
         conf.broker_connection_retry = conf.broker_connection_retry_on_startup = False  # it would drop its deliveries
-        signals.worker_ready.connect(self._on_ready)
+        self._announce_ready, instance.on_consumer_ready = instance.on_consumer_ready, self._on_ready
         signals.task_received.connect(self._on_received)
         signals.task_revoked.connect(self._on_revoked)
         signals.task_unknown.connect(self._on_discarded)
         signals.task_rejected.connect(self._on_discarded)
 
-    def _on_ready(self, sender: Any, **_: Any) -> None:
+    def _on_ready(self, sender: Any) -> None:
         self._celery, app = sender, sender.app
         self._handle = sender.create_task_handler()
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
@@ -74,6 +74,10 @@ class Consumer:
         except (EOFError, OSError):
             self.kill()
         getattr(self, method)(*arguments)
+
+    def announce_ready(self) -> None:
+        """Send the signal `worker_ready`, now that the command has connected."""
+        self._announce_ready(self._celery)
 
     def deliver(self, number: int, text: str, is_redelivered: bool) -> None:
         """Execute a task."""
@@ -139,7 +143,7 @@ class Consumer:
     def _on_received(self, request: Any, **_: Any) -> None:
         number = request.message.delivery_tag
         self._requests[number] = request
-        request.on_reject = lambda _logger, _errors, requeue: requeue and self._requeued.add(number)
+        request.on_reject = lambda _logger, _errors, requeue: self._requeued.add(number) if requeue else None
         request.on_success = partial(self._on_success, request, request.on_success)
         request.on_failure = partial(self._on_failure, request, request.on_failure)
 

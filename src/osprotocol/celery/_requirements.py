@@ -12,6 +12,7 @@ SENDER_INTERNALS = (
     *(f"kombu.transport.virtual:Channel.{name}" for name in ("_get", "_put", "_lookup", "_purge", "_has_queue")),
 )
 WORKER_INTERNALS = (
+    "celery.apps.worker:Worker.on_consumer_ready",
     "celery.worker.pidbox:Pidbox",
     "celery.worker.state:should_stop",
     "celery.worker.consumer:Consumer.create_task_handler",

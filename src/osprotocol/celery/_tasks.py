@@ -16,10 +16,12 @@ from celery.exceptions import reraise
 from osprotocol import Context, blocking, current_step, task
 from osprotocol.celery._messages import REQUEUED, THROTTLED, Hidden
 from osprotocol.celery._process import CeleryProcess, Outcome
-from osprotocol.errors import InvalidTransitionError, RecordedTraceback
+from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
 
 BY_CELERY = "celery"
 """Who cancels the run of a task that Celery has reported as revoked."""
+_FIRST_EVENTS = 2
+"""Those of a run that was started and claimed."""
 _LOOK_S = 0.1
 _SHORT_WAIT_S = 0.25
 
@@ -63,15 +65,15 @@ class Tasks:
             """A Celery task. Send it with Celery."""
             if throttle and (wait_s := throttle.wait_s(time.monotonic(), has_waited=THROTTLED in after)):
                 return {"state": THROTTLED, "seconds": str(wait_s)}
-            return self._deliver(message, is_requeued=REQUEUED in after)
+            return self._deliver(message, is_redelivered=REQUEUED in after or (acks_late and _has_lost_worker()))
 
         defined = task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
         defined.function = _until_settled(defined.function)
 
-    def _deliver(self, message: str, *, is_requeued: bool) -> Outcome:
+    def _deliver(self, message: str, *, is_redelivered: bool) -> Outcome:
         step = current_step()
         self._before_delivery()
-        number, future = self._celery.ask("deliver", message, is_requeued or step.attempt > 1)
+        number, future = self._celery.ask("deliver", message, is_redelivered)
         while not (future.done() or step.cancelled.is_set()):
             with suppress(TimeoutError):
                 future.result(_LOOK_S)
@@ -79,9 +81,19 @@ class Tasks:
             self._celery.tell("abort", number)
         outcome = future.result()
         if outcome["state"] == states.REVOKED and not step.cancelled.is_set():
-            with suppress(InvalidTransitionError):
+            with suppress(InvalidTransitionError, EngineError):  # its result then says that it was revoked
                 blocking().get(step.run_id).cancel(outcome["text"], by=BY_CELERY)
         return outcome | {"run": step.run_id} if outcome["state"] in (states.FAILURE, states.REVOKED) else outcome
+
+
+def _has_lost_worker() -> bool:
+    """Return whether the run of this step may have been delivered to a worker that is gone."""
+    try:
+        run = blocking().get(current_step().run_id)
+        events = itertools.islice(run.events(), count if (count := run.snapshot.event) > _FIRST_EVENTS else 0)
+        return any(event.type == "run.recovered" for event in events)
+    except EngineError:
+        return True
 
 
 def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
