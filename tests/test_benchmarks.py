@@ -11,7 +11,7 @@ from tests.patience import PATIENCE_S
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
     from shapes.shape import Row
-    from suite import deployed_part, page, queues_part, report, servers, shapes_part, tasks_part
+    from suite import bridge_part, deployed_part, page, queues_part, report, servers, shapes_part, tasks_part
     from suite.figures import Figure
     from suite.part import Plan, in_turn
     from suite.phases import Outcome
@@ -128,6 +128,13 @@ def test_a_target_of_a_deployment_is_for_the_ratio_if_there_is_a_baseline():
     assert list(deployed_part.missed(results)) == [
         "2 ms away: `on_failed` vs. plain tasks, tasks/s: at least 0.8 ×, not 0.700 ×",
         "20 ms away: token delay for 200 readers, s: at most 0.5, not 0.600",
+    ]
+
+
+def test_the_bridge_is_held_against_celery_on_each_engine():
+    rates = zip(bridge_part.TITLES.values(), (1_000, 800, 700), strict=True)
+    assert list(bridge_part.missed(results_of({title: {"drain": rate} for title, rate in rates}))) == [
+        "bridge on PostgreSQL: drain at least 0.8 × as fast as Celery on Redis, not 0.700 ×"
     ]
 
 
