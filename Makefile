@@ -22,6 +22,8 @@ BUDGET_S ?= 300
 LAB_ARGS ?=
 # For example --parts queues shapes.
 BENCH_ARGS ?=
+# For example --only bridge -k chord.
+SUITE_ARGS ?=
 # Where `make serve` listens.
 PORT ?= 8321
 
@@ -34,7 +36,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
+.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -137,6 +139,9 @@ test-django-newest: ## Test with the newest Django and Python, in an environment
 test-environments: setup ## Record runs with the lowest dependencies, and finish them installed, on the newest Python and dependencies
 	@bash .ci/environments
 
+test-celery-suite: setup ## Download Celery's own tests, and run them on Celery and on the bridge (needs redis-server)
+	$(BIN)/python -m tests.celery.upstream $(SUITE_ARGS)
+
 test-sign-in: setup ## Test single sign-on in a browser, with an identity provider from npm
 	$(BIN)/python -m tests.npm oidc-provider@9.16.1
 	$(BIN)/pytest -m provider tests/browser
@@ -166,7 +171,7 @@ expenses: setup ## Start the Django example, with a worker and sample users: mak
 chat: $(STAMP)-chat ## Start the chat example and its worker: make chat [PORT=8321] [MODEL_URL=URL MODEL=NAME]
 	@exec sh examples/chat/start.sh $(BIN)/python $(PORT)
 
-bench: setup ## Measure beside peers and at two sizes (18 minutes), and write docs/performance.md
+bench: setup ## Measure beside peers and at two sizes (21 minutes), and write docs/performance.md
 	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
 
 bench-server: setup ## Load one server: streams, starts, reads, votes in a browser
@@ -209,5 +214,5 @@ lock: ## Write constraints.txt again, from the newest versions
 	@bash .ci/lock
 
 clean: ## Remove the environment, caches and built packages
-	rm -rf $(VENV) .python .lab .site .agents .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
+	rm -rf $(VENV) .python .lab .site .agents .celery .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
 	find src tests examples benchmarks -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true

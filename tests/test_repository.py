@@ -100,7 +100,7 @@ OWNED_ELSEWHERE = {
 }
 
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
-GENERATED = {".git", ".venv", ".agents", ".django", ".python", ".site", ".bench", ".hypothesis"}
+GENERATED = {".git", ".venv", ".agents", ".celery", ".django", ".python", ".site", ".bench", ".hypothesis"}
 NOT_OURS = {"__pycache__", "node_modules"}
 HOME_PATH = re.compile(r"(?<![\w./~}])/(?:root|home|Users|work|mnt|opt)/[\w.-]+")
 INSTALL_FILES = (
