@@ -13,7 +13,8 @@ from typing import Any, TypeVar
 from celery import schedules
 from celery.beat import Scheduler
 
-from osprotocol import Client, Task, current_step, task
+import osprotocol
+from osprotocol import Client, Task, current_step
 from osprotocol.celery._messages import KEY, OWN_QUEUE, name_for
 from osprotocol.celery._settings import has_own_scheduler
 from osprotocol.errors import ScheduleNotFoundError
@@ -69,7 +70,7 @@ class Beat:
 
         name, rule = name_for(f"{self._prefix}{entry.name}"), rule_of(entry.schedule)
         zone, keep = entry.schedule.tz if isinstance(rule, str) else None, None if rule is None else _KEEP
-        defined = task(name=name, title=name, queue=OWN_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
+        defined = osprotocol.task(name=name, title=name, queue=OWN_QUEUE, schedule=rule, zone=zone, keep=keep)(send)
         if rule is None:
             self.custom.append((entry, defined))
 

@@ -15,7 +15,8 @@ from celery import states
 from celery.app.utils import find_app
 from celery.worker.state import REVOKE_EXPIRES
 
-from osprotocol import Client, RunSnapshot, task
+import osprotocol
+from osprotocol import Client, RunSnapshot
 from osprotocol.celery._beat import Beat, close_connections
 from osprotocol.celery._messages import ID, OWN_QUEUE, REVOKE, Hidden, name_for
 from osprotocol.celery._process import CeleryProcess
@@ -105,14 +106,15 @@ class Bridge:
             self._on_revocation, "started_after", timedelta(seconds=REVOKE_EXPIRES), workflow=REVOKE
         )
         self._tasks = Tasks(self.celery, self.queues[0], self._catch_up)
+        _log.addFilter(self._tasks)
         for task_name, (acks_late, per_second) in ready.tasks.items():
             self._tasks.define(name_for(task_name), acks_late, per_second)
 
-        @task(name=REVOKE, queue=OWN_QUEUE)
+        @osprotocol.task(name=REVOKE, queue=OWN_QUEUE)
         async def revoke(args: str, kwargs: str, message: Hidden) -> None:
             """A revocation of Celery tasks. Every worker reads it."""
 
-        @task(name="celery.cancelled", queue=OWN_QUEUE, keep=_CANCELS_KEPT, retry=5)
+        @osprotocol.task(name="celery.cancelled", queue=OWN_QUEUE, keep=_CANCELS_KEPT, retry=5)
         async def announce(run_id: str) -> None:
             """Tell Celery's result backend and signals that the run of a task was cancelled."""
             with suppress(RunNotFoundError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import itertools
+import logging
 import threading
 import time
 from collections.abc import Callable
@@ -13,7 +14,8 @@ from typing import Any
 from celery import states
 from celery.exceptions import reraise
 
-from osprotocol import Context, blocking, current_step, task
+import osprotocol
+from osprotocol import Context, blocking, current_step
 from osprotocol.celery._messages import REQUEUED, THROTTLED, Hidden
 from osprotocol.celery._process import CeleryProcess, Outcome
 from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
@@ -56,6 +58,12 @@ class Tasks:
 
     def __init__(self, celery: CeleryProcess, queue: str, before_delivery: Callable[[], None]) -> None:
         self._celery, self._queue, self._before_delivery = celery, queue, before_delivery
+        self._names: set[str] = set()
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        """Keep the failures of tasks out of our log: Celery has logged them, by its own rules."""
+        about = vars(record)
+        return not (about.get("workflow") in self._names and about.get("error_type") and about.get("step") is None)
 
     def define(self, name: str, acks_late: bool = True, per_second: float = 0) -> None:
         """Define one."""
@@ -67,7 +75,8 @@ class Tasks:
                 return {"state": THROTTLED, "seconds": str(wait_s)}
             return self._deliver(message, is_redelivered=REQUEUED in after or (acks_late and _has_lost_worker()))
 
-        defined = task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
+        defined = osprotocol.task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
+        self._names.add(name)
         defined.function = _until_settled(defined.function)
 
     def _deliver(self, message: str, *, is_redelivered: bool) -> Outcome:
