@@ -8,6 +8,7 @@ import json
 import os
 import pickle
 import select
+import shutil
 import signal
 import subprocess
 import sys
@@ -23,6 +24,7 @@ from tests import patience
 from tests.postgres.server import free_port, wait_for_port
 
 HERE = Path(__file__).parent
+_CONFIGURING = ("OSP_", "CELERY_", "DJANGO_")
 PATIENCE_S = float(os.environ.get("SCENARIO_PATIENCE_S", patience.PATIENCE_S))
 
 
@@ -82,7 +84,7 @@ class Site:
         self.folder, self.url = folder, url
         self.worker = None
         self._processes, self._notes, self._read, self._held = [], [], 0, []
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("OSP_", "CELERY_"))}
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(_CONFIGURING)}
         self.environment = inherited | {"C_FORCE_ROOT": "1"} | ({"OSP_URL": url} if url else {}) | (environment or {})
         port = free_port()
         self.redis_url = f"redis://127.0.0.1:{port}"
@@ -91,6 +93,7 @@ class Site:
         source = (HERE / "shop.py").read_text(encoding="utf-8")
         (folder / "shop.py").write_text(f"{source}\n{textwrap.dedent(code)}", encoding="utf-8")
         (folder / "shop_settings.py").write_text(f"SETTINGS = {settings!r}", encoding="utf-8")
+        shutil.copy(HERE / "django_settings.py", folder)
         (folder / "notes").touch()
         self._spawn("redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "")
         wait_for_port(port)

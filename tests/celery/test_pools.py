@@ -1,0 +1,49 @@
+"""Where tasks run."""
+
+from collections import Counter
+
+import pytest
+
+
+def test_as_many_tasks_run_at_once_as_there_are_processes(site):
+    first, second = site.hold(), site.hold()
+    pids = [site.noted("holding", id).pid for id in (first, second)]
+    third = site.send("whereabouts")
+    site.ping()
+    assert (len({site.worker.pid, *pids}), site.tries(third)) == (3, 0)
+    site.release(first)
+    assert site.result(third)["pid"] == pids[0]
+
+
+def test_a_task_sees_what_the_worker_and_its_process_prepared(site):
+    seen = site.call("whereabouts")
+    assert (seen["worker"], seen["process"], seen["is_main_thread"]) == (site.worker.pid, seen["pid"], True)
+
+
+def test_the_thread_pool_runs_tasks_together_in_the_workers_process(new_site):
+    site = new_site(worker_pool="threads")
+    worker = site.start()
+    ids = [site.hold(), site.hold()]
+    worker.signal()
+    site.noted("worker_shutting_down")
+    site.release()
+    assert [(site.result(id), site.noted("holding", id).pid) for id in ids] == [("released", worker.pid)] * 2
+    assert worker.wait() == 0
+
+
+def test_the_solo_pool_runs_one_task_at_a_time_in_the_main_thread(new_site):
+    site = new_site(worker_pool="solo")
+    pid = site.start().pid
+    first, second = site.hold(), site.send("whereabouts")
+    site.release()
+    assert site.result(second) == {"pid": pid, "worker": pid, "process": pid, "is_main_thread": True}
+    assert site.noted("task_postrun", first).at <= site.noted("task_prerun", second).at
+
+
+@pytest.mark.parametrize(("setting", "option"), [(2, None), (50, 2)], ids=["setting", "option"])
+def test_a_process_is_replaced_after_so_many_tasks(new_site, setting, option):
+    site = new_site(worker_max_tasks_per_child=setting)
+    site.start(concurrency=1, recycle=option)
+    seen = [site.call("whereabouts") for _ in range(3)]
+    assert list(Counter(one["process"] for one in seen).values()) == [2, 1]
+    site.call("send_context")  # a process that was forked while the worker ran can send too
