@@ -41,12 +41,16 @@ def is_first_try(task):
 class Noting(Task):
     def before_start(self, task_id, args, kwargs):
         note("before_start", task_id)
+        # Celery sends a retry before it stores RETRY, which could overwrite the result of a quick next try.
+        while self.request.retries and not (FOLDER / f"retried-{task_id}-{self.request.retries - 1}").exists():
+            time.sleep(0.01)
 
     def on_success(self, retval, task_id, args, kwargs):
         note("on_success", task_id)
 
     def on_retry(self, exc, task_id, args, kwargs, einfo):
         note("on_retry", task_id, error=type(exc).__name__)
+        (FOLDER / f"retried-{task_id}-{self.request.retries}").touch()
 
     def on_failure(self, exc, task_id, args, kwargs, einfo):
         note("on_failure", task_id, error=type(exc).__name__, args=args)
@@ -79,7 +83,7 @@ def note_signal(signal, sender=None, **given):
     facts = {name: given[name] for name in ("state", "terminated", "expired", "signum", "how", "name") if name in given}
     if "exception" in given:
         facts["error"] = type(given["exception"]).__name__
-    note(signal.name, id, sender=getattr(sender, "name", sender), **facts)
+    note(signal.name, id, sender=getattr(sender, "name", sender), group=os.getpgrp(), **facts)
 
 
 for _name, _signal in vars(signals).items():

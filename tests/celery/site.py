@@ -38,6 +38,7 @@ class Process:
     def __init__(self, command, log, **options):
         self._log = log
         self.must_live = False
+        self.main_pid = None  # of a worker: the process that Celery calls MainProcess
         with log.open("wb") as output:
             streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
             self.popen = subprocess.Popen(command, cwd=log.parent, start_new_session=True, **streams | options)
@@ -48,7 +49,7 @@ class Process:
         return self._log.read_text(encoding="utf-8", errors="replace")
 
     def signal(self, number=signal.SIGTERM):
-        """Signal the main process only."""
+        """Signal the command, and not its children."""
         self.must_live = False
         self.popen.send_signal(number)
 
@@ -139,7 +140,7 @@ class Site:
         """Start a worker as `launch` does, and wait until it is ready. It becomes `self.worker`."""
         self.worker = self.launch(*options, **named)
         self.worker.must_live = True
-        self.noted("worker_ready", pid=self.worker.pid)
+        self.worker.main_pid = self.noted("worker_ready", group=self.worker.pid).pid
         return self.worker
 
     def start_beat(self):

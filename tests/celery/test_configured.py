@@ -68,8 +68,8 @@ def test_a_worker_takes_only_from_the_queues_that_it_is_given(new_site):
     site = new_site(code=CODE, **SETTINGS)
     main, mail, extra = [site.send("whereabouts", queue=queue) for queue in ("main", "mail", "extra")]
     worker = site.start(queues=["mail", "extra"])
-    assert [site.result(id)["worker"] for id in (mail, extra)] == [worker.pid] * 2
-    assert site.start().pid == site.result(main)["worker"]
+    assert [site.result(id)["worker"] for id in (mail, extra)] == [worker.main_pid] * 2
+    assert site.start().main_pid == site.result(main)["worker"]
 
 
 def test_the_worker_leaves_an_undeclared_queue_alone(site):
@@ -82,7 +82,7 @@ def test_only_the_worker_decodes_a_pickle(site):
     label = str(uuid4())
     id = site.evaluate("unwrap.delay(Parcel(label)).id", label=label)
     assert site.result(id) == label
-    assert {note.pid for note in site.notes("unpickled", label)} <= {site.worker.pid, site.noted("task_prerun", id).pid}
+    assert {note.pid for note in site.notes("unpickled", label)} <= {site.worker.main_pid, site.noted("task_prerun", id).pid}
 
 
 def test_a_pickle_keeps_types_that_json_loses(site):

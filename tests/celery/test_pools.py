@@ -10,14 +10,14 @@ def test_as_many_tasks_run_at_once_as_there_are_processes(site):
     pids = [site.noted("holding", id).pid for id in (first, second)]
     third = site.send("whereabouts")
     site.ping()
-    assert (len({site.worker.pid, *pids}), site.tries(third)) == (3, 0)
+    assert (len({site.worker.main_pid, *pids}), site.tries(third)) == (3, 0)
     site.release(first)
     assert site.result(third)["pid"] == pids[0]
 
 
 def test_a_task_sees_what_the_worker_and_its_process_prepared(site):
     seen = site.call("whereabouts")
-    assert (seen["worker"], seen["process"], seen["is_main_thread"]) == (site.worker.pid, seen["pid"], True)
+    assert (seen["worker"], seen["process"], seen["is_main_thread"]) == (site.worker.main_pid, seen["pid"], True)
 
 
 def test_the_thread_pool_runs_tasks_together_in_the_workers_process(new_site):
@@ -27,13 +27,13 @@ def test_the_thread_pool_runs_tasks_together_in_the_workers_process(new_site):
     worker.signal()
     site.noted("worker_shutting_down")
     site.release()
-    assert [(site.result(id), site.noted("holding", id).pid) for id in ids] == [("released", worker.pid)] * 2
+    assert [(site.result(id), site.noted("holding", id).pid) for id in ids] == [("released", worker.main_pid)] * 2
     assert worker.wait() == 0
 
 
 def test_the_solo_pool_runs_one_task_at_a_time_in_the_main_thread(new_site):
     site = new_site(worker_pool="solo")
-    pid = site.start().pid
+    pid = site.start().main_pid
     first, second = site.hold(), site.send("whereabouts")
     site.release()
     assert site.result(second) == {"pid": pid, "worker": pid, "process": pid, "is_main_thread": True}

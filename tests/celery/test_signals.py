@@ -11,7 +11,7 @@ def test_hooks_and_signals_are_called_once_and_in_order(site, task, ending):
     child = site.noted("task_postrun", id).pid
     kinds = [note.kind for note in site.notes(id=id, pid=child)]
     assert kinds == ["task_prerun", "before_start", f"on_{ending}", f"task_{ending}", "after_return", "task_postrun"]
-    assert [note.kind for note in site.notes(id=id, pid=site.worker.pid)] == ["task_received"]
+    assert [note.kind for note in site.notes(id=id, pid=site.worker.main_pid)] == ["task_received"]
 
 
 def test_a_header_from_a_publish_signal_reaches_the_task(site):
@@ -22,7 +22,7 @@ def test_a_header_from_a_publish_signal_reaches_the_task(site):
 def test_the_signals_of_a_start_are_sent_once_and_in_order(site):
     expected = ["celeryd_init", "worker_init", "after_setup_logger", "after_setup_task_logger"]
     expected += ["celeryd_after_setup", "worker_ready"]
-    assert [note.kind for note in site.notes(pid=site.worker.pid) if note.kind in expected] == expected
+    assert [note.kind for note in site.notes(pid=site.worker.main_pid) if note.kind in expected] == expected
 
 
 def test_a_success_is_logged(site):
