@@ -17,7 +17,8 @@ MAX_FUNCTION_LINES = 70
 COUNTED_SUFFIXES = {".py", ".sql", ".html", ".js", ".css"}
 
 # Where the world may be asked: paths in src/osprotocol, or folders ending in a slash.
-ASKS_TIME = ("_foundation/clock.py", "testing/")
+# The bridge may import only public names, and paces a program that has no virtual time.
+ASKS_TIME = ("_foundation/clock.py", "testing/", "celery/_bridge.py", "celery/_tasks.py")
 ASKS_CHANCE = ("_foundation/clock.py", "_foundation/ids.py", "testing/")
 ASKS_SECRETS = (*ASKS_CHANCE, "server/")
 
@@ -52,6 +53,9 @@ DOORS = {
     "opentelemetry": ("_tracing/tracer.py",),
     "psycopg": ("_postgres/",),
     "jsonschema_rs": ("_lifecycle/schema.py", "_lifecycle/schema_errors.py", "_lifecycle/schema_patterns.py"),
+    "billiard": ("celery/",),
+    "celery": ("celery/",),
+    "kombu": ("celery/",),
     "gevent": ("_blocking/call.py",),
     "typer": ("cli/",),
     "click": ("cli/",),

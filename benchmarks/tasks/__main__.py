@@ -57,10 +57,12 @@ def main() -> None:
 
 
 def _resident_mb(worker: subprocess.Popen) -> float:
-    """The resident memory of the worker and its children."""
+    """The resident memory of the worker and its descendants."""
     listing = subprocess.check_output(["ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "rss="])
-    rows = (map(int, line.split()) for line in listing.splitlines())
-    return sum(kib for pid, parent, kib in rows if worker.pid in (pid, parent)) * 1_024 / 1e6
+    rows, family = [tuple(map(int, line.split())) for line in listing.splitlines()], {worker.pid}
+    while children := {pid for pid, parent, _ in rows if parent in family} - family:
+        family |= children
+    return sum(kib for pid, _, kib in rows if pid in family) * 1_024 / 1e6
 
 
 main()

@@ -285,3 +285,9 @@ def test_a_request_can_be_cached(osp: testing.BlockingVirtualClient) -> None:
     assert (copy, copy.prompt) == (request, "Pay?")
     with pytest.raises(NoClientError):
         copy.approve()
+
+
+async def test_a_detached_client_starts_on_the_loop_of_the_connected_one(tmp_path: Path) -> None:
+    async with osprotocol.connect(tmp_path / "other.db") as client:
+        run_id = blocking(detached=True).start(doubled, 2).id
+        assert await (await client.get(run_id)).result == 4

@@ -8,6 +8,7 @@ from typing import Any
 
 from celery import signals
 from celery.app.defaults import DEFAULTS
+from kombu.transport import get_transport_cls
 from kombu.utils.imports import symbol_by_name
 
 _NO_BROKER = "there is no broker; OSP_URL chooses the database"
@@ -33,6 +34,11 @@ _WITHOUT_EFFECT = {
 _SILENT_SIGNALS = ("beat_init", "beat_embedded_init", "heartbeat_sent")
 
 
+def uses_bridge(app: Any) -> bool:
+    """Return whether an application has chosen our transport, or a subclass of it."""
+    return bool(app.conf.broker_transport) and get_transport_cls(app.conf.broker_transport).driver_type == "osprotocol"
+
+
 def has_own_scheduler(app: Any) -> bool:
     """Return whether an application's schedules are left to ``celery beat``."""
     name = str(app.conf.beat_scheduler).replace(":", ".")
@@ -45,7 +51,7 @@ def errors_of(app: Any) -> Iterator[str]:
     from celery.bootsteps import ConsumerStep
 
     conf = app.conf
-    if "osprotocol" not in str(conf.broker_transport):
+    if not uses_bridge(app):
         yield "broker_transport must be 'osprotocol.celery:Transport'"
         return
     for connection in (app.connection_for_read(), app.connection_for_write()):

@@ -9,7 +9,6 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cache
 from typing import Any, ClassVar, NoReturn
-from uuid import uuid4
 
 from celery import current_app, current_task
 from celery._state import _get_active_apps
@@ -22,7 +21,7 @@ from kombu.utils import json
 from osprotocol import blocking
 from osprotocol.celery import _control
 from osprotocol.celery._messages import ID, KEY, RETRY, label_for, name_for, readable, remote
-from osprotocol.celery._settings import has_own_scheduler
+from osprotocol.celery._settings import has_own_scheduler, uses_bridge
 from osprotocol.errors import IdempotencyConflictError, StoreError, UnreachableError
 
 Message = dict[str, Any]
@@ -49,7 +48,7 @@ class Channel(virtual.Channel):
         if properties["priority"]:
             _warn_of_priority(headers["task"])
         # Kombu passes the same properties when it repeats a send that may have been committed.
-        key = properties.setdefault(KEY, uuid4().hex)
+        key = properties.setdefault(KEY, properties["delivery_tag"])
         labels = {ID: label_for(headers["id"])} | ({RETRY: str(headers["retries"])} if headers.get("retries") else {})
         workflow = remote(name_for(headers["task"]), app.conf.result_expires or None).with_options(
             key=f"{key}/{name_for(queue)}", queue=name_for(queue), start_at=_instant(headers.get("eta")), labels=labels
@@ -89,7 +88,7 @@ class Channel(virtual.Channel):
             for answer in answers:
                 kind, encoding, body = serialization.dumps(answer, serializer)
                 reply = self.prepare_message(body, None, kind, encoding, {"ticket": command["ticket"]})
-                reply["properties"]["delivery_tag"] = uuid4().hex
+                reply["properties"]["delivery_tag"] = command["ticket"]
                 _replies.setdefault("{routing_key}.{exchange}".format(**reply_to), []).append(reply)
 
     def _get(self, queue: str, timeout: float | None = None) -> Message:
@@ -150,7 +149,7 @@ def _refuse_consumer(queue: str) -> NoReturn:
 
 def _app_of(name: str | None) -> Any:
     """Return the application that sends a task. Kombu does not know it, and `current_app` differs among threads."""
-    apps = [app for app in _get_active_apps() if app.configured and "osprotocol" in str(app.conf.broker_transport)]
+    apps = [app for app in _get_active_apps() if app.configured and uses_bridge(app)]
     if len(apps) == 1:
         return apps[0]
     return max(apps, key=lambda app: (name in app.tasks, app == current_app), default=current_app)
