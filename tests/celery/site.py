@@ -25,6 +25,7 @@ from tests.postgres.server import free_port, wait_for_port
 
 HERE = Path(__file__).parent
 _CONFIGURING = ("OSP_", "CELERY_", "DJANGO_")
+_VARIABLES = {"C_FORCE_ROOT": "1", "CELERY_WORKER_LOGLEVEL": "INFO"}
 PATIENCE_S = float(os.environ.get("SCENARIO_PATIENCE_S", patience.PATIENCE_S))
 
 
@@ -86,7 +87,7 @@ class Site:
         self.worker = None
         self._processes, self._notes, self._read, self._held = [], [], 0, []
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(_CONFIGURING)}
-        self.environment = inherited | {"C_FORCE_ROOT": "1"} | ({"OSP_URL": url} if url else {}) | (environment or {})
+        self.environment = inherited | _VARIABLES | ({"OSP_URL": url} if url else {}) | (environment or {})
         port = free_port()
         self.redis_url = f"redis://127.0.0.1:{port}"
         broker = {"broker_transport": "osprotocol.celery:Transport"} if url else {"broker_url": f"{self.redis_url}/0"}
@@ -134,13 +135,15 @@ class Site:
         options += [f"--queues={','.join(queues)}"] if queues else []
         options += [f"--max-tasks-per-child={recycle}"] if recycle else []
         name = f"worker{len(self._processes)}@%h"
-        return self.celery("worker", "-l", "INFO", "-n", name, "--without-mingle", "--without-gossip", *options)
+        return self.celery("worker", "-n", name, "--without-mingle", "--without-gossip", *options)
 
     def start(self, *options, **named):
         """Start a worker as `launch` does, and wait until it is ready. It becomes `self.worker`."""
         self.worker = self.launch(*options, **named)
         self.worker.must_live = True
         self.worker.main_pid = self.noted("worker_ready", group=self.worker.pid).pid
+        if self.url:
+            self.logged("press Ctrl-C to stop")
         return self.worker
 
     def start_beat(self):

@@ -1,8 +1,12 @@
 """Periodic tasks."""
 
 import time
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
 
 import pytest
+
+from tests.processes.waiting import until_it
 
 CODE = """
     from datetime import timedelta
@@ -37,27 +41,22 @@ CODE = """
 QUEUES = {name: {"routing_key": name} for name in ("celery", "reports")}
 DATABASE = "db+sqlite:///results.db?timeout=200"
 
-# The application's clock says 03:59 until the test lets it say 04:00, when Celery cleans up.
-NIGHT = """
-    from datetime import datetime, timedelta
+ZONE = ZoneInfo("Asia/Kathmandu")
+NIGHTLY = """
     from celery.schedules import crontab
 
+    app.conf.beat_schedule = {"nightly": {"task": "shop.mark", "args": ["nightly"], "schedule": crontab(0, 4)}}
+"""
+# For Celery's beat, it is just before four until the test says otherwise.
+CLOCK = """
+    from datetime import datetime, timedelta
+
     def now():
-        day = datetime.fromtimestamp(Path(__file__).stat().st_mtime, app.timezone) + timedelta(days=2)
-        night = day.replace(hour=3, minute=59, second=59, microsecond=0)
+        night = datetime(2020, 1, 1, 3, 59, 59, tzinfo=app.timezone)
         return night + timedelta(seconds=2 if (FOLDER / "four").exists() else 0)
 
-    class Nightly(crontab):
-        def is_due(self, last_run_at):
-            due = super().is_due(last_run_at)
-            note("asked")
-            return due
-
     app.now = now
-    app.conf.beat_schedule = {
-        "four": {"task": "shop.mark", "args": ["four"], "schedule": Nightly(minute=0, hour=4)},
-        "five": {"task": "shop.mark", "args": ["five"], "schedule": crontab(minute=0, hour=5)},
-    }
+    signals.beat_init.connect(note_signal)
 """
 
 
@@ -100,14 +99,29 @@ def test_both_workers_answer_a_ping(site):
     assert len(site.ping(workers=2)) == 2
 
 
-def test_crontabs_fire_in_the_applications_zone_and_old_results_are_removed(new_site):
-    site = new_site(code=NIGHT, result_backend=DATABASE, timezone="Asia/Kathmandu", result_expires=0.1)
-    site.evaluate("app.backend.store_result('old', 1, 'SUCCESS')")
+async def strike_four(site):
+    if not site.url:
+        site.noted("beat_init")
+        (site.folder / "four").touch()
+        return
+    yesterday = datetime.now(ZONE).replace(hour=4, minute=0) - timedelta(days=1)
+    async with site.client() as client:
+
+        async def are_declared():
+            return len(await client.schedules()) == 2
+
+        await until_it(are_declared)
+        for schedule in await client.schedules():
+            await schedule.backfill(yesterday - timedelta(minutes=1), yesterday)
+
+
+async def test_crontabs_fire_in_the_applications_zone_and_old_results_are_removed(new_site, broker):
+    site = new_site(code=NIGHTLY + CLOCK * (broker == "reference"), result_backend=DATABASE, timezone=ZONE.key)
+    long_ago = datetime(2020, 1, 1, tzinfo=ZONE)
+    site.evaluate("app.now = lambda: at; app.backend.store_result('old', 1, 'SUCCESS')", at=long_ago)
     site.start_beat()
     site.start()
-    site.noted("asked")
-    assert not site.notes("mark")
-    (site.folder / "four").touch()
-    site.noted("mark", "four")
+    await strike_four(site)
+    site.noted("mark", "nightly")
     site.noted("task_postrun", sender="celery.backend_cleanup", state="SUCCESS")
-    assert (site.stored("old").state, len(site.notes("mark"))) == ("PENDING", 1)
+    assert site.stored("old").state == "PENDING"

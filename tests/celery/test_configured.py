@@ -82,7 +82,10 @@ def test_only_the_worker_decodes_a_pickle(site):
     label = str(uuid4())
     id = site.evaluate("unwrap.delay(Parcel(label)).id", label=label)
     assert site.result(id) == label
-    assert {note.pid for note in site.notes("unpickled", label)} <= {site.worker.main_pid, site.noted("task_prerun", id).pid}
+    assert {note.pid for note in site.notes("unpickled", label)} <= {
+        site.worker.main_pid,
+        site.noted("task_prerun", id).pid,
+    }
 
 
 def test_a_pickle_keeps_types_that_json_loses(site):
