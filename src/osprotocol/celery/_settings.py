@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from typing import Any
 
-from celery import signals
+from celery import Task, signals
 from celery.app.defaults import DEFAULTS
 from kombu.transport import get_transport_cls
 from kombu.utils.imports import symbol_by_name
@@ -71,7 +71,7 @@ def errors_of(app: Any) -> Iterator[str]:
         if queue.exchange and queue.exchange.type == "fanout":
             yield f"task_queues has the broadcast queue {queue.alias or queue.name!r}; use a queue for each worker"
     for name, task in app.tasks.items():
-        if task.Strategy != app.Task.Strategy:
+        if task.Strategy != Task.Strategy:
             yield f"the task {name} has its own Strategy, so its outcome is unknown; use an ordinary task"
 
 
