@@ -28,12 +28,15 @@ class RetryLater(Exception):
         after: seconds, or a timedelta.
     """
 
+    _is_last = True  # for one that an earlier release has recorded
+
     def __init__(self, after: float | timedelta) -> None:
         super().__init__(after)
         self.after_ms = span_ms(after, "RetryLater.after") or 0
+        self._is_last = False
 
     def __str__(self) -> str:
-        return f"asked for a retry after {self.after_ms / 1_000:g} s, but no retries are left"
+        return f"asked for a retry after {self.after_ms / 1_000:g} s" + ", but no retries are left" * self._is_last
 
 
 @dataclass(frozen=True, init=False)

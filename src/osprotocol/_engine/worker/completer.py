@@ -158,6 +158,8 @@ class Completer:
         """Log an error, call the retry callbacks, and return the command that fails or retries the attempt."""
         policy = parse_policy(attempt.claim.state.policy)
         again = policy.retry_attempts >= attempt.claim.state.attempt and not is_terminal(error)
+        if isinstance(error, RetryLater):
+            error._is_last = attempt.claim.state.attempt > policy.retry_attempts
         self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
         call_back = partial(self._callbacks.call_back, attempt.claim.key, run=attempt.claim.state)

@@ -244,6 +244,8 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 attempt.residence.leave(None)
                 raise Unwind from None
             failures += 1
+            if isinstance(error, RetryLater):
+                error._is_last = definition.options.retry is None or failures > definition.options.retry.attempts
             trace = traceback_of(error)
             if await _tries_again(call, error, failures, trace):
                 continue
