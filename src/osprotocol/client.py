@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, tzinfo
 from functools import partial
@@ -18,7 +20,9 @@ from osprotocol._client.pagination import Listing
 from osprotocol._client.pauses import set_paused
 from osprotocol._client.responder import Responder, message_of
 from osprotocol._client.start_labels import with_caller_labels
+from osprotocol._definition import hooks
 from osprotocol._foundation import limits
+from osprotocol._foundation.clock import keep_ticking
 from osprotocol._foundation.ids import typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run
@@ -78,6 +82,8 @@ class Client:
 
     async def _open_unlisted(self) -> None:
         """Connect, without becoming the client of calls that name none."""
+        if "freezegun" in sys.modules or "time_machine" in sys.modules:
+            keep_ticking(asyncio.get_running_loop())
         self._opened = await self._open_engine()
 
     async def close(self) -> None:
@@ -453,6 +459,7 @@ class Client:
         Raises:
             UnknownWorkflowError: no workflow has that name.
         """
+        hooks.import_deferred()
         if name not in known_workflows():
             for info in self._engine.workflows():
                 if info.name == name:

@@ -16,6 +16,7 @@ from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.current import Target, default_address
 from osprotocol._client.start_labels import callback_labels
+from osprotocol._definition import hooks
 from osprotocol._definition.queues import chosen_queues, warn_of_undeclared
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock, SystemClock
@@ -144,6 +145,8 @@ def connect_hooked(
         from osprotocol._engine.engine import EmbeddedEngine
         from osprotocol._engine.signals import stop_on_sigterm
 
+        if worker:
+            hooks.import_deferred()
         serves_all = purpose == "test" and queues is None
         served = None if serves_all else chosen_queues(queues, "queues")
         warn_of_undeclared(served or frozenset(), {*known_queues(), *declared})
@@ -310,6 +313,7 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         RunCancelledError: the run was cancelled.
         BlockingCallError: an event loop is already running in this thread, as in a notebook.
     """
+    hooks.import_deferred()  # before the event loop, in which Django rejects the ORM
     client = connect_hooked(purpose="one-off", **_compat.pop_connect_settings(workflow, args, kwargs))
     created = workflow.create_run(*args, **kwargs)
 

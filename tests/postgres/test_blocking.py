@@ -17,6 +17,7 @@ from tests.blocking.flows import doubled
 from tests.blocking.programs import check_program, check_uwsgi
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
+from tests.testing.test_frozen_time import check_frozen
 
 
 @pytest.fixture
@@ -84,3 +85,8 @@ def test_a_handle_works_once_the_session_has_committed(server: Server, url: str)
             run.result()
     engine.dispose()
     assert run.cancel() == "cancelled"
+
+
+@pytest.mark.parametrize("library", ["freezegun", "time-machine"])
+def test_runs_end_under_a_frozen_clock(url: str, library: str) -> None:
+    check_frozen(library, "2040", "first use", "run", "delay")

@@ -113,8 +113,8 @@ def test_a_secret_in_a_model_is_named_by_its_path() -> None:
     assert "reference" in message
 
 
-@pytest.mark.parametrize("key", [1, 1.5, None, True, (1, 2), b"x"])
-def test_keys_that_are_not_text_are_refused(key: Any) -> None:
+@pytest.mark.parametrize("key", [1.5, None, True, (1, 2), b"x"])
+def test_keys_that_are_neither_text_nor_integers_are_refused(key: Any) -> None:
     """JSON would make text of them, and replay would find another key."""
     path, message = problem(Any, {"a": {key: 1}})
     assert path == "$.a"
@@ -123,7 +123,7 @@ def test_keys_that_are_not_text_are_refused(key: Any) -> None:
 
 @pytest.mark.parametrize(
     "value",
-    [{1, 2}, frozenset("a"), b"x", Point(1.0), Order(id=1), timedelta(1), object(), 1j, Colour],
+    [{1, 2}, frozenset("a"), bytearray(b"x"), Point(1.0), Order(id=1), timedelta(1), object(), 1j, Colour],
 )
 def test_without_a_declared_type_only_plain_json_is_taken(value: Any) -> None:
     """What needs a type to come back needs a declared one; the error says so."""

@@ -20,7 +20,7 @@ from osprotocol._blocking.forks import held_lock, unpatched
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
-from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.clock import keep_ticking, monotonic_s
 from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
 from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_MS, identity_of
@@ -138,6 +138,7 @@ class Background:
             return
         finally:
             ready.release()
+        keep_ticking(made[0])
         while not self._is_ending:
             with suppress(SystemExit, KeyboardInterrupt):  # of a callback; the other callers need this loop
                 made[0].run_forever()

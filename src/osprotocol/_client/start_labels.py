@@ -7,8 +7,8 @@ from contextvars import ContextVar
 from dataclasses import replace
 from typing import Any
 
+from osprotocol._definition import hooks
 from osprotocol._definition.callables import qualified_name
-from osprotocol._definition.hooks import start_hooks
 from osprotocol._lifecycle.labels import inherited
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, _is_uuid, _problem_of_labels
@@ -23,12 +23,13 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
 
     Workflow code and callbacks only inherit: `@around_step` has not restored their context, so a hook would miss it.
     """
+    hooks.import_deferred()
     here, stored = running.get(), callback_labels.get()
     is_callers_context = stored is None if here is None else not isinstance(here, OwnCode)
     if here is not None:
         stored = (here.context if isinstance(here, OwnCode) else here)._labels
     labels = {} if stored is None else inherited(stored)
-    for hook in tuple(start_hooks.values()) if is_callers_context else ():
+    for hook in tuple(hooks.start_hooks.values()) if is_callers_context else ():
         labels |= _checked(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
     if not labels:
         return options

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from datetime import date, time
 from functools import cached_property
 from inspect import BoundArguments, Parameter, Signature
 from types import GenericAlias
 from typing import Any, Final, Optional
 
 from osprotocol._definition.parameters import Arguments, Parameters
+from osprotocol._values.frames import scalars
+from osprotocol._values.inspection.traversal import levels_of
 from osprotocol._values.serialization.codec import Report
+from osprotocol._values.serialization.substitution import is_lazy_text
 from osprotocol.errors import InvalidValueError
 
 POSITIONAL: Final = "__positional__"
@@ -38,6 +42,7 @@ class CallParameters(Parameters):
                     types[one.name] = Optional[types[one.name]]  # noqa: UP045 - not every annotation supports `|`
         super().__init__(owner, {**types, POSITIONAL: int}, {**defaults, POSITIONAL: 0})
         self._names, self._defaults = tuple(types), defaults
+        self._unstored = {name for name, one in defaults.items() if _stays_in_code(one, types[name] is Any)}
         self._signature = Signature(parameters)
         self._is_decorated = is_decorated
         self._are_plain = all(one.kind is Parameter.POSITIONAL_OR_KEYWORD for one in parameters)
@@ -55,7 +60,8 @@ class CallParameters(Parameters):
             values.pop(POSITIONAL, None)
             # A default such as a sentinel need not be stored: the worker's code has it.
             with suppress(InvalidValueError):
-                return super().dump((), values, report)
+                if self._unstored <= values.keys():
+                    return super().dump((), values, report)
         return self._codec.dump(values, report or self._warn)[0]
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
@@ -94,3 +100,14 @@ class CallParameters(Parameters):
         parameters = list(self._signature.parameters.values())
         last = max((at for at, one in enumerate(parameters) if one.kind in unnamed and one.name in values), default=0)
         return {one.name: one.default for one in parameters[:last] if one.default is not one.empty}
+
+
+def _stays_in_code(default: Any, is_undeclared: bool) -> bool:
+    """Return whether releases up to 0.3.0 could not store a default. Storing it would change the digests of calls."""
+    for part in (part for level, _ in levels_of(default) for part in level):
+        cls = type(part)
+        is_subclass = issubclass(cls, date | time) and cls.__module__ != "datetime" and not scalars.name_of(cls)
+        has_int_keys = issubclass(cls, dict) and int in map(type, part)
+        if is_lazy_text(cls) or (is_undeclared and (cls is bytes or is_subclass or has_int_keys)):
+            return True
+    return False

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
+from traceback import walk_stack
 from typing import Any, TypeVar
 
 from osprotocol._definition.callables import qualified_name
@@ -15,6 +16,10 @@ A = TypeVar("A", bound=Callable[[Any], Any])
 start_hooks: dict[object, Callable[[Any], Any]] = {}
 step_hooks: dict[object, Callable[[Any], Any]] = {}
 """Those of this process, in the order of definition. A module that is imported again replaces its own."""
+_importer_by_hook: dict[object, str | None] = {}
+"""The module whose import has registered each hook."""
+import_deferred: Callable[[], None] = lambda: None  # noqa: E731 - the Django app replaces it
+"""Imports the modules whose hooks and workflows a start or a worker would otherwise miss."""
 
 
 def on_start(function: S, /) -> S:
@@ -65,4 +70,14 @@ def _register(hooks: dict[object, Callable[[Any], Any]], kind: str, argument: st
     except (TypeError, ValueError):
         raise WorkflowDefinitionError(f"{kind} hook {name}", f"it must take one argument, {argument}") from None
     is_named = inspect.isfunction(function) and "<" not in name and function.__name__ != "_"
-    hooks[name if is_named else id(function)] = function
+    key = name if is_named else id(function)
+    importers = (frame for frame, _ in walk_stack(inspect.currentframe()) if frame.f_code.co_name == "<module>")
+    _importer_by_hook.setdefault(key, next((frame.f_globals.get("__name__") for frame in importers), None))
+    hooks[key] = function
+
+
+def forget_hooks_of(modules: Container[str | None]) -> None:
+    """Remove the hooks that the failed imports of these modules have registered."""
+    for key in [key for key, module in _importer_by_hook.items() if module in modules]:
+        for found in (start_hooks, step_hooks, _importer_by_hook):
+            found.pop(key, None)

@@ -1,21 +1,28 @@
 """The one place that asks for the time and sets timers.
 
 Instants are integer microseconds since 1970-01-01 UTC; durations are integer microseconds unless a name says otherwise.
+The time is real even under freezegun and time-machine: timers must fire, and other processes share the database.
 """
 
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from typing import Protocol
+from functools import partial
+from typing import Any, Protocol
 
 US_PER_MS = 1_000
 US_PER_S = 1_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _RECHECK_S = 1.0
 """How late a timer can be after the clock was set forward, or the machine slept."""
+# In a `partial`, because freezegun replaces these functions in the globals of every module.
+_time_ns = partial[int](getattr(sys.modules.get("freezegun.api"), "real_time_ns", time.time_ns))
+_perf_counter = partial[float](getattr(sys.modules.get("freezegun.api"), "real_perf_counter", time.perf_counter))
 
 
 class Timer(Protocol):
@@ -38,7 +45,11 @@ class SystemClock:
     """The operating system's wall clock, with timers that follow it when it is set or the machine sleeps."""
 
     def now(self) -> int:
-        return time.time_ns() // 1_000
+        if "time_machine" in sys.modules:
+            with suppress(ValueError, AttributeError):  # the travel has just ended, or the import has not
+                if (hatch := sys.modules["time_machine"].escape_hatch).is_travelling():
+                    return int(hatch.time.time_ns()) // 1_000
+        return _time_ns() // 1_000
 
     def call_at(self, when: int, callback: Callable[[], None]) -> Timer:
         return _SystemTimer(self, when, callback)
@@ -75,7 +86,19 @@ class _SystemTimer:
 
 def monotonic_s() -> float:
     """Seconds on a clock that is never set, for measuring how long something took in this process."""
-    return time.perf_counter()
+    return _perf_counter()
+
+
+def keep_ticking(loop: asyncio.AbstractEventLoop) -> None:
+    """Let the timers of this one loop run in real time from now on, unless it has a clock of its own."""
+    if type(loop).__module__.startswith("asyncio.") and "time" not in vars(loop):
+        ahead_s = loop.time() - _perf_counter()
+        vars(loop)["time"] = lambda: _perf_counter() + ahead_s
+
+
+def unfrozen(cls: type) -> Any:
+    """The real class for freezegun's `date` or `datetime`; any other class as it is."""
+    return cls.__base__ if cls.__module__ == "freezegun.api" else cls
 
 
 def stand_still(seconds: float) -> None:

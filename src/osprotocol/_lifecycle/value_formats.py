@@ -12,7 +12,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STABLE_RE
 from osprotocol._values.annex import PROVENANCE, notes_in
 from osprotocol._values.json import decode
 from osprotocol._values.serialization.provenance import Provenance
-from osprotocol._values.serialization.restoration import is_too_new_for_0_2
+from osprotocol._values.serialization.restoration import is_too_new_for_0_2, is_too_new_for_0_3
 
 
 def format_of(data: str | bytes, schema: str | None = None) -> int:
@@ -21,6 +21,8 @@ def format_of(data: str | bytes, schema: str | None = None) -> int:
         notes = notes_in(data)
         written = Provenance(*notes.pop(PROVENANCE, ()))
         if written.is_needed or (written.layout and schema and _has_lookalikes(schema)):
+            return SAFE_RECOVERY
+        if notes and is_too_new_for_0_3(notes):
             return SAFE_RECOVERY
         if notes and is_too_new_for_0_2(notes):
             return STABLE_REPLAY

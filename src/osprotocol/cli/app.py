@@ -85,6 +85,7 @@ def invoke(arguments: list[str]) -> int:
     try:
         if process_exit.is_ours:
             django_project.set_up(command_in(arguments))
+        django_project.import_deferred(command_in(arguments))
         # Another program's process may run further commands, and keep what Typer has built.
         code = load(command_in(arguments) if process_exit.is_ours else None)(
             args=arguments, prog_name="osp", standalone_mode=False

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Callable
 from importlib.util import find_spec
 from pathlib import Path
 
+from osprotocol._definition import hooks
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import clean, say
 from osprotocol.workflow import known_workflows
@@ -57,13 +59,23 @@ def set_up(command: str | None) -> None:
         or not all(find_spec(name.partition(".")[0]) for name in installed)  # a target may still extend the path
     ):
         return
+    _load(django.setup)
+    from django.db import connections
+
+    connections.close_all()  # imports may have connected
+
+
+def import_deferred(command: str | None) -> None:
+    """Import the modules that failed during Django's setup, if the command needs the project's workflows."""
+    if command in _COMMANDS_WITH_TARGETS:
+        _load(hooks.import_deferred)
+
+
+def _load(imports: Callable[[], None]) -> None:
     try:
-        django.setup()
+        imports()
     except Exception as error:
         if os.environ.get("OSP_TRACEBACK") == "1":
             raise
         problem = f"cannot set up Django: {type(error).__name__}: {error}; set OSP_TRACEBACK=1 to see the traceback"
         raise CommandError(problem, "target") from None
-    from django.db import connections
-
-    connections.close_all()  # imports may have connected

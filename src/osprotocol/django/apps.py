@@ -5,14 +5,12 @@ from __future__ import annotations
 import sys
 
 from django.apps import AppConfig
-from django.conf import settings
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
-from django.utils.module_loading import autodiscover_modules
 
 from osprotocol._runtime import django_connections
-from osprotocol.django import transactions
+from osprotocol.django import _discovery, transactions
 from osprotocol.django.settings import (
     CHECK_TAG,
     _check_sqlite,
@@ -50,8 +48,4 @@ class OSProtocolConfig(AppConfig):
         setting_changed.connect(apply_setting)
         transactions.activate()
         django_connections.runs_callbacks_in_thread = True
-        autodiscover_modules("workflows", "tasks")
-        if any(one.get("BACKEND", "").startswith("osprotocol.") for one in getattr(settings, "TASKS", {}).values()):
-            from osprotocol.django.backend import define_imported_tasks
-
-            define_imported_tasks()
+        _discovery.discover()

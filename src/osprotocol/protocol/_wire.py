@@ -5,14 +5,17 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Annotated, Any, ClassVar, Self
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, PlainSerializer
+from pydantic import AfterValidator, BaseModel, ConfigDict, GetPydanticSchema, PlainSerializer
+from pydantic_core import core_schema
 
 from osprotocol._foundation.clock import from_datetime, to_iso
 from osprotocol._values.annex import annex_of
 from osprotocol.protocol._camel import to_camel
 
 Instant = Annotated[
-    datetime, PlainSerializer(lambda moment: to_iso(from_datetime(moment)), return_type=str, when_used="json")
+    datetime,
+    GetPydanticSchema(lambda *_: core_schema.datetime_schema()),  # also if freezegun has replaced the class
+    PlainSerializer(lambda moment: to_iso(from_datetime(moment)), return_type=str, when_used="json"),
 ]
 """An aware UTC datetime; on the wire ISO 8601 with milliseconds."""
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from osprotocol import _compat
+from osprotocol._definition import hooks
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.tasks import start_task
@@ -69,6 +70,7 @@ class VirtualClient(Client):
         path: Path | None,
         settings: dict[str, Any],
     ) -> None:
+        hooks.import_deferred()  # in the test's thread
         super().__init__(self._open_engine_here)
         self.clock = clock
         self.people = people

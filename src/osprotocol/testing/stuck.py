@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from contextlib import suppress
 from typing import Any, cast
 
 from osprotocol._client.attend import open_requests
 from osprotocol._client.engine_access import engine_of
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol.errors import OSProtocolError
 from osprotocol.execution import Execution
 from osprotocol.testing.people import People
@@ -48,7 +48,7 @@ class Awaited:
     ) -> None:
         if execution.status != "awaiting":
             return
-        engine, now = engine_of(execution), time.monotonic()
+        engine, now = engine_of(execution), monotonic_s()
         for request in await open_requests(engine, await engine.get(execution.id)):
             if request.kind != "attention" or request.id in self._people._answering:
                 continue

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import timedelta
@@ -14,7 +13,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._client.current import Target
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._foundation.clock import US_PER_S
+from osprotocol._foundation.clock import US_PER_S, monotonic_s
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
@@ -279,13 +278,13 @@ class Trial:
 
     async def _settle(self) -> None:
         """Wait until only time, people or messages can move the runs. For a step that takes long, time passes."""
-        rounds, commits, since = 0, self.commits, time.monotonic()
+        rounds, commits, since = 0, self.commits, monotonic_s()
         while rounds < _CALM_ROUNDS and self.commits <= _MOST_COMMITS:
             rounds = rounds + 1 if self._is_quiet else 0
             await asyncio.sleep(0 if rounds else _LOOK_S)
             if self.commits != commits:
-                rounds, commits, since = 0, self.commits, time.monotonic()
-            waited_s, due = time.monotonic() - since, self._clock._next_at
+                rounds, commits, since = 0, self.commits, monotonic_s()
+            waited_s, due = monotonic_s() - since, self._clock._next_at
             if self._is_frozen and waited_s > self.patience_s:
                 return
             if (
@@ -294,7 +293,7 @@ class Trial:
                 and waited_s > max(_LEAST_REAL_S, (due - self._clock.now()) / US_PER_S)
             ):
                 self._clock._fire_next()
-                rounds, since = 0, time.monotonic()
+                rounds, since = 0, monotonic_s()
 
     def _jump(self) -> bool:
         """Move the time to what is next; whether there is something."""

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import inspect
 import shutil
-import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from osprotocol._foundation.clock import monotonic_s
 from osprotocol._run import Run
 from osprotocol.errors import InvalidOptionError
 from osprotocol.testing._settings import Settings
@@ -97,11 +97,11 @@ class Verification:
         trial = await self._prepare(Plan(), variables)
         for function in filter(None, (settings.reset, settings.probe)):
             variables.add_outside(function)
-        began = time.monotonic()
+        began = monotonic_s()
         try:
             with sensing() as sensed:
                 await trial.run(self._run, settings.people, settings.messages)
-            self._patience_s += 2 * (time.monotonic() - began)
+            self._patience_s += 2 * (monotonic_s() - began)
             self._passed = {one: one.first for one in variables.from_step_to_step()}
             written = (one for one in variables if one.writers and self._passed and one not in self._passed)
             self._lists = [one for one in written if isinstance(one.holder, list)]

@@ -78,11 +78,11 @@ async def an_untyped_result_is_plain_json_on_the_first_pass_too(h: Harness) -> N
 
 @scenario(2)
 async def values_that_do_not_survive_json_are_refused_with_their_path(h: Harness) -> None:
-    """NaN, infinity, keys that are no text and secrets are refused, and the error names where they are."""
+    """NaN, infinity, float keys and secrets are refused, and the error names where they are."""
     bad: dict[str, Any] = {
         "nan": {"a": [1.0, float("nan")]},
         "infinity": {"a": [1.0, float("inf")]},
-        "keys": {"a": [0, {1: "x"}]},
+        "keys": {"a": [0, {1.5: "x"}]},
         "secret": {"a": [0, SecretStr("x")]},
         "object": {"a": [0, object()]},
     }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any, NamedTuple
 
+from osprotocol._definition import hooks
 from osprotocol._runtime import django_connections
 
 
@@ -41,3 +42,4 @@ def set_up_django(setup: DjangoSetup) -> None:
     django.setup()
     if url is not None:
         os.environ["OSP_URL"] = url  # the worker's, which a test may have changed
+    hooks.import_deferred()

@@ -13,8 +13,19 @@ from osprotocol._values.problems import is_utf8
 _DATA_URL_PREFIX = "data:;base64,"
 
 
+class _DataUrl(bytes):
+    """Bytes that are encoded already."""
+
+
+def as_utf8(value: bytes) -> bytes:
+    """Bytes that pydantic can write without a declared type: themselves, or their data URL."""
+    return value if is_utf8(value) else _DataUrl(to_text(value).encode())
+
+
 def to_text(value: bytes) -> str:
     """The JSON string for any bytes."""
+    if type(value) is _DataUrl:
+        return value.decode()
     text = value.decode() if is_utf8(value) else _DATA_URL_PREFIX
     return _DATA_URL_PREFIX + b64encode(value).decode() if text.startswith(_DATA_URL_PREFIX) else text
 

@@ -12,6 +12,7 @@ import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection, Iterable
 from copy import deepcopy
+from datetime import date, time
 from functools import partial
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, cast, get_origin
@@ -29,13 +30,21 @@ from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.inspection.traversal import PLAIN, classes_in, is_too_deep
 from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
+from osprotocol._values.serialization.binary import as_utf8
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
 from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
 from osprotocol._values.serialization.provenance import Provenance, census, layout_of
 from osprotocol._values.serialization.restoration import FROM_TEXT, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
-from osprotocol._values.serialization.substitution import DICTS, replace_parts, with_dict_classes, with_plain_times
+from osprotocol._values.serialization.substitution import (
+    DICTS,
+    is_lazy_text,
+    replace_parts,
+    with_dict_classes,
+    with_plain_text,
+    with_plain_times,
+)
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 if TYPE_CHECKING:
@@ -63,6 +72,7 @@ class _Way(NamedTuple):
     is_exact: bool = False
     by_alias: bool | None = None
     exclude_unset: bool = False
+    encodes_bytes: bool = False
 
 
 _USUAL: Final = _Way()
@@ -103,7 +113,7 @@ class Codec(Generic[T]):
     """Validates, stores and restores the values of one type.
 
     Args:
-        annotation: the type; ``Any`` means JSON's own values, those of `FROM_TEXT`, arrays and frames only.
+        annotation: the type; ``Any`` means JSON's own values, those of `FROM_TEXT`, bytes, arrays and frames only.
         what: how errors name the value, for example "result of step 'load'".
         is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
         undeclared: the fields of the type that have no declared type themselves.
@@ -244,12 +254,12 @@ class Codec(Generic[T]):
         """JSON of the value with its annex, and the value as it will come back from that.
 
         Raises:
-            InvalidValueError: it does not fit the type, or does not survive (NaN, secrets, keys that are not text).
+            InvalidValueError: it does not fit the type, or does not survive (NaN, secrets, a tuple as a key).
             LimitExceededError: the JSON is larger than VALUE_BYTES.
             WorkflowDefinitionError: no value of the type can be stored.
         """
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
-            back = value if self.annotation is Any else self.validate(value)
+            back = value if self.annotation is Any else self.validate(with_plain_text(value, self.what))
             data = self.write(back)
             return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
 
@@ -260,7 +270,8 @@ class Codec(Generic[T]):
 
         # Write and check, until one way brings the value back. If none does, the usual one counts.
         usual: _Checked | InvalidValueError | None = None
-        for way in _WAYS[: 1 if self.annotation is Any else None]:
+        ways = _WAYS[: 1 if self.annotation is Any else None]
+        for way in (*ways, *(one._replace(encodes_bytes=True) for one in ways)) if bytes in classes else ways:
             try:
                 checked = self._check(value, classes, self.write(writable, way), way)
             except InvalidValueError as error:
@@ -291,6 +302,8 @@ class Codec(Generic[T]):
 
     def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
         classes = {type(value)} if type(value) in SCALARS else classes_in(value)
+        if not classes <= PLAIN and any(map(is_lazy_text, classes)):
+            classes = classes_in(value := with_plain_text(value, self.what))
         is_plain = classes <= PLAIN
         if self.annotation is Any:
             if not is_plain:
@@ -313,7 +326,7 @@ class Codec(Generic[T]):
             Exception: whatever an iterator raises, or `dump` would.
         """
         if self._is_exact or self.annotation is Any or type(value) is _Drained:
-            return value
+            return value if type(value) is _Drained else with_plain_text(value, self.what)
         within = Allowance(self.what, "VALUE_BYTES")
         is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
         if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
@@ -329,6 +342,8 @@ class Codec(Generic[T]):
 
     def write(self, value: Any, way: _Way = _USUAL) -> bytes:
         """JSON of a valid value, without its annex and without any check."""
+        if way.encodes_bytes:
+            value = replace_parts(value, lambda cls: cls is bytes, lambda part, path: as_utf8(part), self.what)
         try:
             if self._compiled is None or self.annotation is Any:
                 data = to_json(value, fallback=to_data, inf_nan_mode="null")
@@ -444,10 +459,10 @@ class Codec(Generic[T]):
             problem = None if math.isfinite(value) else f"{value} {NOT_A_NUMBER}"
         elif cls in _UNDECLARED:
             for key, part in parts_of(value):
-                if isinstance(value, dict) and not isinstance(key, str):
-                    raise InvalidValueError(self.what, ((path, f"key {key!r} is not text"),))
+                if isinstance(value, dict) and (not isinstance(key, str | int) or isinstance(key, bool)):
+                    raise InvalidValueError(self.what, ((path, f"key {key!r} is not text or an integer"),))
                 self._check_undeclared(part, path_to(path, key), depth + 1)
-        elif not isinstance(value, str | int):
+        elif cls is not bytes and not isinstance(value, str | int | date | time):
             problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
             problem += f", {_OR_CODEC}" if self._is_of_step else ""
         if problem is not None:

@@ -14,6 +14,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import date, datetime
 from functools import cache, cached_property, lru_cache, partial
 from types import SimpleNamespace
 from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_hints
@@ -29,6 +30,7 @@ from pydantic_core import (
 )
 from typing_extensions import TypedDict
 
+from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.annotations import names_in_fields
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
@@ -387,6 +389,8 @@ def _converter(cls: Any) -> Callable[[Any], Any] | None:
     """What makes an instance of a class that pydantic does not know from its JSON data; None if nothing does."""
     if not isinstance(cls, type):
         return None
+    if (real := unfrozen(cls)) in (unfrozen(date), unfrozen(datetime)):  # pydantic knows the real or the frozen one
+        return SchemaValidator({"type": real.__name__}).validate_python
     if arrays.name_of(cls) is not None:
         return partial(_array, cls)
     if scalars.name_of(cls) is not None:

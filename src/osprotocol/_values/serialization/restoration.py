@@ -44,6 +44,7 @@ from zoneinfo import ZoneInfo
 from pydantic import BaseModel
 from pydantic_core import to_json
 
+from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
@@ -53,9 +54,7 @@ from osprotocol._values.serialization import binary
 FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
     UUID: UUID,
     Decimal: Decimal,
-    date: date.fromisoformat,
-    time: time.fromisoformat,
-    datetime: datetime.fromisoformat,
+    **{cls: cls.fromisoformat for cls in map(unfrozen, (date, time, datetime))},
 }
 """The classes that JSON has as text, and that need no declared type."""
 _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
@@ -69,10 +68,11 @@ _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
     "set": (set, frozenset, set),
     "frozenset": (frozenset, set, frozenset),
     "int": (int, str, int),
+    "bytes": (bytes, str, str.encode),
     **{cls.__name__: (cls, str, parse) for cls, parse in FROM_TEXT.items()},
 }
 """The class, what it is read as, and what makes it of that."""
-_NAMES: Final = {(cls, read): name for name, (cls, read, _) in _CLASSES.items()}
+_NAMES: Final = {(cls, read): name for name, (cls, read, _) in _CLASSES.items() if cls is not bytes}
 _FACTORIES: Final[dict[str, Any]] = {"": None} | {
     cls.__name__: cls
     for cls in (list, dict, set, frozenset, tuple, int, float, bool, str, bytes, Decimal, deque, Counter, OrderedDict)
@@ -84,6 +84,11 @@ def class_note(cls: type, read: type) -> Notes:
     """The note that makes an instance of a class from what it was read as; empty if there is none."""
     name = _NAMES.get((cls, read))
     return {} if name is None else {"as": name}
+
+
+def is_too_new_for_0_3(notes: Notes) -> bool:
+    """Whether a note names `bytes`."""
+    return b'"as":"bytes"' in to_json(notes)
 
 
 def is_too_new_for_0_2(notes: Notes) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from datetime import UTC, datetime, time
+from datetime import UTC, date, datetime, time
 from functools import cached_property
 from itertools import compress, repeat
 from typing import Any, NamedTuple, cast
@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, cast
 from pydantic import BaseModel
 
 from osprotocol._foundation import limits
+from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.columns import MANY, IrregularError
@@ -19,6 +20,7 @@ from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_of, kind_o
 from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.iterators import Drained
 from osprotocol._values.problems import find_problem, path_of
+from osprotocol._values.serialization.binary import as_utf8
 from osprotocol._values.serialization.bulk_roundtrip import FLAT, SameColumns
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore_itself
 
@@ -44,8 +46,7 @@ class RoundTrip:
 
     Args:
         excluded: the fields that the type keeps out of JSON, as (class, name); the class of a TypedDict is `dict`.
-        undeclared: paths of the parts that have no declared type, in which a tuple comes back as a list, and
-            keys must be text.
+        undeclared: paths of the parts that have no declared type, in which a tuple comes back as a list.
 
     Attributes:
         losses: what is lost.
@@ -76,8 +77,8 @@ class RoundTrip:
             notes = self._notes(value, back)
             if cls is not Drained and notes:
                 back = restore_itself(back, notes)
-        if cls is not type(back) and not self._may_differ(value, back):
-            return {}
+        if cls is not type(back) and unfrozen(cls) is not type(back) and not self._may_differ(value, back):
+            return notes if "as" in notes else {}
         if kind == "sequence":
             return notes | self._sequence(value, back)
         if kind == "mapping":
@@ -118,7 +119,11 @@ class RoundTrip:
             return notes
         if read is str and arrays.name_of(cls) is not None:
             return {"array": True}
-        if cls in (tuple, int) and any(tuple(self._path[: len(path)]) == path for path in self._undeclared):
+        if read is str and cls is bytes and (written := as_utf8(value)) == back.encode():
+            return {"as": "bytes"} | ({} if written is value else {"binary": True})
+        if read is str and cls is not bool and issubclass(cls, (date, time, int) if self._is_key else (date, time)):
+            cls = next(base for base in cls.__mro__ if class_note(base, str))
+        if cls is tuple and any(tuple(self._path[: len(path)]) == path for path in self._undeclared):
             return notes
         return notes | class_note(cls, read)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Collection
 from copy import copy
@@ -19,6 +20,7 @@ from osprotocol.errors import InvalidValueError
 
 DICTS: Final[frozenset[type]] = frozenset((OrderedDict, Counter, defaultdict))
 """The subclasses of dict that notes can bring back."""
+_DJANGO_LAZY: Final = "django.utils.functional"
 
 
 def replace_parts(
@@ -66,6 +68,18 @@ def with_parts(value: Any, changed: dict[Any, Any]) -> Any:
     for name, part in changed.items():
         set_field(made, name, part)
     return made
+
+
+def is_lazy_text(cls: type) -> bool:
+    """Whether it is the class of a text that Django makes on demand, such as a lazy translation."""
+    return getattr(sys.modules.get(_DJANGO_LAZY), "Promise", None) in cls.__mro__ and hasattr(cls, "casefold")
+
+
+def with_plain_text(value: Any, what: str) -> Any:
+    """A value with its lazy texts as strings, in the language that is active here."""
+    if _DJANGO_LAZY not in sys.modules:
+        return value
+    return with_dict_classes(replace_parts(value, is_lazy_text, lambda part, path: str(part), what), value)
 
 
 def with_plain_times(value: Any, classes: Collection[type], what: str) -> Any:

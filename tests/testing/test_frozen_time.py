@@ -1,0 +1,66 @@
+"""freezegun and time-machine stop nothing."""
+
+import asyncio
+import subprocess
+import sys
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+
+import freezegun
+import pytest
+import time_machine
+
+from osprotocol import task, testing
+from osprotocol._foundation.clock import SystemClock
+from tests.patience import PATIENCE_S
+
+LIBRARIES = pytest.mark.parametrize("freeze", [freezegun.freeze_time, time_machine.travel])
+
+
+def check_frozen(*arguments: str) -> None:
+    command = [sys.executable, str(Path(__file__).with_name("frozen_program.py")), *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "how",
+    [
+        ("freezegun", "2020", "pydantic"),
+        ("freezegun", "2040", "first use"),
+        ("freezegun ticking", "2040", "second use"),
+        ("time-machine", "2020", "import"),
+    ],
+    ids=" ".join,
+)
+def test_runs_with_sleeps_and_retries_end(how, tmp_path, monkeypatch):
+    monkeypatch.setenv("OSP_URL", str(tmp_path / "runs.db"))
+    check_frozen(*how, "run", "blocking", "virtual", "delay")
+
+
+@LIBRARIES
+def test_a_task_sees_the_frozen_time_as_it_moves(osp, freeze):
+    @task(name="frozen.moving")
+    def moving():
+        before = datetime.now(UTC)
+        frozen.move_to("2010-06-01")
+        return [before, datetime.now(UTC)]
+
+    with freeze("2040-06-01", tick=False) as frozen:
+        assert [one.year for one in moving.delay().result()] == [2040, 2010]
+
+
+@LIBRARIES
+def test_the_clock_of_a_real_database_is_not_frozen(freeze):
+    before = SystemClock().now()
+    with freeze("2001-01-01"):
+        assert SystemClock().now() >= before
+
+
+def test_other_loops_stay_frozen():
+    other = asyncio.new_event_loop()
+    other.close()
+    with freezegun.freeze_time("2020-01-01"), testing.blocking():
+        assert other.time() == time.monotonic() == time.time()
