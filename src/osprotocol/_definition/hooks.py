@@ -18,7 +18,7 @@ step_hooks: dict[object, Callable[[Any], Any]] = {}
 """Those of this process, in the order of definition. A module that is imported again replaces its own."""
 _importer_by_hook: dict[object, str | None] = {}
 """The module whose import has registered each hook."""
-import_deferred: Callable[[], None] = lambda: None  # noqa: E731 - the Django app replaces it
+import_deferred: Callable[[], None] = type(None)  # does nothing, at no cost, until the Django app replaces it
 """Imports the modules whose hooks and workflows a start or a worker would otherwise miss."""
 
 

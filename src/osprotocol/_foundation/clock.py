@@ -45,10 +45,9 @@ class SystemClock:
     """The operating system's wall clock, with timers that follow it when it is set or the machine sleeps."""
 
     def now(self) -> int:
-        if "time_machine" in sys.modules:
-            with suppress(ValueError, AttributeError):  # the travel has just ended, or the import has not
-                if (hatch := sys.modules["time_machine"].escape_hatch).is_travelling():
-                    return int(hatch.time.time_ns()) // 1_000
+        if getattr(sys.modules.get("time_machine"), "traveller_stack", None):
+            with suppress(ValueError):  # another thread has just ended the travel
+                return int(sys.modules["time_machine"].escape_hatch.time.time_ns()) // 1_000
         return _time_ns() // 1_000
 
     def call_at(self, when: int, callback: Callable[[], None]) -> Timer:

@@ -259,7 +259,12 @@ class Codec(Generic[T]):
             WorkflowDefinitionError: no value of the type can be stored.
         """
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
-            back = value if self.annotation is Any else self.validate(with_plain_text(value, self.what))
+            try:
+                back = value if self.annotation is Any else self.validate(value)
+            except InvalidValueError:
+                if (plain := with_plain_text(value, self.what)) is value:
+                    raise
+                back = self.validate(plain)
             data = self.write(back)
             return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
 
