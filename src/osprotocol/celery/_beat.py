@@ -21,6 +21,7 @@ from osprotocol.errors import ScheduleNotFoundError
 
 T = TypeVar("T")
 _KEEP = timedelta(hours=1)
+_WAIT = "celery-wait"
 
 
 def rule_of(when: Any) -> str | timedelta | None:
@@ -81,11 +82,15 @@ class Beat:
             await client.start(send.with_options(key="first"), False)
             return 0
         last_at = runs[0].created_at.astimezone(entry.app.timezone)
-        is_due, wait_s = await _in_thread(lambda: entry.schedule.is_due(last_at))
-        if is_due:
-            await client.start(send.with_options(key=f"after {runs[0].id}"))  # other workers choose the same key
+        # As in Celery, a schedule is not asked again before the time that it has named. Some rely on that.
+        if (wait_s := float(runs[0].labels.get(_WAIT, 0)) - (entry.app.now() - runs[0].created_at).total_seconds()) > 0:
+            return wait_s
+        is_due, named_s = await _in_thread(lambda: entry.schedule.is_due(last_at))
+        wait_s = float(min(named_s or self._scheduler.max_interval, self._scheduler.max_interval))
+        if is_due:  # other workers choose the same key
+            await client.start(send.with_options(key=f"after {runs[0].id}", labels={_WAIT: f"{wait_s:g}"}))
             await client.prune(older_than=_KEEP, workflow=send.name)
-        return float(min(wait_s or self._scheduler.max_interval, self._scheduler.max_interval))
+        return wait_s
 
     async def delete_removed(self, client: Client) -> None:
         """Delete the schedules of entries that no running worker has."""

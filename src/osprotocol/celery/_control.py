@@ -25,7 +25,13 @@ def send(command: dict[str, Any]) -> list[dict[str, Any]]:
             "use 'osp workers', 'osp list' or the console"
         )
     nodes = _nodes(command) if command.get("reply_to") else []
-    return [{node: {"ok": "pong" if method == "ping" else "flagged as revoked"}} for node in nodes]
+    return [{node: {"ok": "pong" if method == "ping" else _flagged(**command["arguments"])}} for node in nodes]
+
+
+def _flagged(task_id: Any = None, headers: Any = None, terminate: bool = False, **_: Any) -> str:
+    if headers is None:
+        return f"tasks {set(maybe_list(task_id) or ())} flagged as revoked"
+    return f"headers {headers} flagged as revoked{'' if terminate else ', but not terminated'}"
 
 
 def _nodes(command: dict[str, Any]) -> list[str]:

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from osprotocol.errors import InvalidOptionError
 
-Outcome = dict[str, str]
+Outcome = dict[str, Any]
 _PROGRAM = "from osprotocol.celery._consumer import main; main()"
 
 

@@ -10,6 +10,7 @@ from celery import Task, signals
 from celery.app.defaults import DEFAULTS
 from kombu.transport import get_transport_cls
 from kombu.utils.imports import symbol_by_name
+from kombu.utils.url import maybe_sanitize_url
 
 _NO_BROKER = "there is no broker; OSP_URL chooses the database"
 _NO_EVENTS = "no events are sent; use the console in place of Flower"
@@ -56,7 +57,8 @@ def errors_of(app: Any) -> Iterator[str]:
         return
     for connection in (app.connection_for_read(), app.connection_for_write()):
         if connection.transport_cls != conf.broker_transport or connection.alt:
-            yield f"broker_url {connection.as_uri()} overrides broker_transport; remove it, also from CELERY_BROKER_URL"
+            url = maybe_sanitize_url(connection.alt[0] if connection.alt else connection.as_uri())
+            yield f"broker_url {url} overrides broker_transport; remove it, also from CELERY_BROKER_URL"
             break
     if conf.task_protocol != 2:
         yield "task_protocol must be 2"
@@ -79,7 +81,7 @@ def warnings_of(app: Any) -> Iterator[str]:
     """Yield what has no effect, or another one than with a broker."""
     conf = app.conf
     for name, why in _WITHOUT_EFFECT.items():
-        if conf.get(name) != DEFAULTS[name]:
+        if conf.get(name) not in ("", DEFAULTS[name]):
             yield f"{name} has no effect: {why}"
     for name in sorted(conf.broker_transport_options.keys() - {"atomic"}):
         yield f"{name!r} in broker_transport_options has no effect: the only option is 'atomic'"

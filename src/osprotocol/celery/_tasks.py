@@ -26,25 +26,33 @@ _FIRST_EVENTS = 2
 """Those of a run that was started and claimed."""
 _LOOK_S = 0.1
 _SHORT_WAIT_S = 0.25
+_FIRST_SLEEP_S = 5
 
 
 class Throttle:
     """Keeps tasks from occupying the pool while they wait for a rate limit, which Celery itself enforces."""
 
-    def __init__(self, per_second: float) -> None:
+    def __init__(self, per_second: float, now: float) -> None:
         self._interval_s = 1 / per_second
         self._lock = threading.Lock()
-        self._free_at = self._booked_until = float("-inf")
+        self._began_at = self._free_at = self._booked_until = now
 
-    def wait_s(self, now: float, *, has_waited: bool) -> float:
-        """Return 0 if a task may go to Celery. Otherwise book a turn for it, and return the time until then."""
-        with self._lock:
-            turn = max(now, self._free_at, self._booked_until)
-            if (self._free_at if has_waited else turn) <= now + _SHORT_WAIT_S:
-                self._free_at = max(now, self._free_at) + self._interval_s
-                return 0
-            self._booked_until = turn + self._interval_s
-            return turn - now
+    def postpone(self, now: float, last: Outcome) -> Outcome | None:
+        """Return None if a task may go to Celery, or else its turn. `last` is the previous outcome of that task.
+
+        A task comes back before a distant turn, ever more rarely, in case a newer worker has an earlier one.
+        """
+        booked_at, turn = last.get("booked", now), last.get("turn", now)
+        has_turn = "turn" in last and booked_at >= self._began_at
+        if not has_turn or turn <= now + _SHORT_WAIT_S:
+            with self._lock:
+                booked_at, turn = now, max(now, self._free_at, self._booked_until)
+                if (self._free_at if has_turn else turn) <= now + _SHORT_WAIT_S:
+                    self._free_at = max(now, self._free_at) + self._interval_s
+                    return None
+                self._booked_until = turn + self._interval_s
+        seconds = min(turn - now, max(_FIRST_SLEEP_S, now - booked_at))
+        return {"state": THROTTLED, "booked": booked_at, "turn": turn, "seconds": seconds}
 
 
 class Tasks:
@@ -67,13 +75,14 @@ class Tasks:
 
     def define(self, name: str, acks_late: bool = True, per_second: float = 0) -> None:
         """Define one."""
-        throttle = Throttle(per_second) if per_second else None
+        throttle = Throttle(per_second, time.time()) if per_second else None
 
-        def deliver(args: str, kwargs: str, message: Hidden, *, after: str = "") -> Any:
+        def deliver(args: str, kwargs: str, message: Hidden, *, after: Outcome | None = None) -> Any:
             """A Celery task. Send it with Celery."""
-            if throttle and (wait_s := throttle.wait_s(time.monotonic(), has_waited=THROTTLED in after)):
-                return {"state": THROTTLED, "seconds": str(wait_s)}
-            return self._deliver(message, is_redelivered=REQUEUED in after or (acks_late and _has_lost_worker()))
+            if throttle and (postponed := throttle.postpone(time.time(), after or {})):
+                return postponed
+            is_requeued = after is not None and after["state"] == REQUEUED
+            return self._deliver(message, is_redelivered=is_requeued or (acks_late and _has_lost_worker()))
 
         defined = osprotocol.task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
         self._names.add(name)
@@ -114,14 +123,14 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(run_step)
     async def run(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
         outcome = await run_step(ctx, *args, **kwargs)
-        for turn in itertools.count(1):
+        for number in itertools.count(1):
             if not isinstance(outcome, dict) or "state" not in outcome:
                 return outcome  # a person has skipped the step
             if outcome["state"] in (REQUEUED, THROTTLED):
-                await ctx.sleep(float(outcome.get("seconds", min(turn * _LOOK_S, 60))))
+                await ctx.sleep(outcome.get("seconds", min(number * _LOOK_S, 60)))
             elif "run" not in outcome or outcome["run"] == ctx.id:  # otherwise a person has retried that run
                 break
-            outcome = await run_step(ctx, *args, **kwargs | {"after": f"{outcome['state']} {turn}"})
+            outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
         if outcome["state"] == states.FAILURE:
             _raise(outcome)
         return outcome

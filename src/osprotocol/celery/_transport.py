@@ -137,6 +137,10 @@ class Transport(virtual.Transport):
     connection_errors = (*virtual.Transport.connection_errors, StoreError, UnreachableError)
     implements = virtual.Transport.implements.extend(asynchronous=True)  # the worker then uses its event loop
 
+    def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
+        """Return the name of the broker for Celery's log."""
+        return "osprotocol://"
+
 
 _replies: dict[str, list[Message]] = {}
 """By the queue of the thread that has asked. It reads them on another connection."""

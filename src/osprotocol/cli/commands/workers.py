@@ -121,7 +121,7 @@ async def worker(
                     probes.watch(embedded_engine_of(client))
                 if bridge is not None:
                     bridge.follow(client)
-                _announce(session, served, None if probes is None else probes.url)
+                _announce(session, served, None if probes is None else probes.url, celery)
                 await interrupts.wait_for_stop(quiet=session.json)
                 if bridge is not None and interrupts.received is not None:
                     bridge.celery.tell("announce_stop", interrupts.received.name)
@@ -147,12 +147,15 @@ def _health_server(address: str | None) -> AbstractContextManager[HealthServer |
     return HealthServer(*read_address(address))
 
 
-def _announce(session: Session, served: Served, health_url: str | None) -> None:
+def _announce(session: Session, served: Served, health_url: str | None, celery: str | None) -> None:
     if session.json:
         facts = {"workflows": served.workflows, "database": session.location}
         write(to_json(facts | ({} if health_url is None else {"health": health_url})))
         return
-    say(f"executing runs of {', '.join(served.workflows)}; database {session.location}; press Ctrl-C to stop")
+    names = ", ".join(served.workflows)
+    if celery:
+        names = f"{celery} in the queues {', '.join(served.queues or ())}"
+    say(f"executing runs of {names}; database {session.location}; press Ctrl-C to stop")
     if served.left_out:
         say(served.notice)
     if health_url is not None:
