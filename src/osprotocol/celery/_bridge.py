@@ -22,7 +22,7 @@ from osprotocol.celery._messages import ID, OWN_QUEUE, REVOKE, Hidden, name_for
 from osprotocol.celery._process import CeleryProcess
 from osprotocol.celery._requirements import WORKER_INTERNALS, check_celery
 from osprotocol.celery._settings import errors_of, warnings_of
-from osprotocol.celery._tasks import BY_CELERY, Tasks
+from osprotocol.celery._tasks import BY_CELERY, Tasks, is_not_logged_by_celery
 from osprotocol.errors import EngineError, InvalidOptionError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
@@ -58,13 +58,13 @@ class Feed:
         self._after = datetime.now(UTC) - past
         self._seen: set[str] = set()
         self._lock = asyncio.Lock()
-        self.read_at = float("-inf")
+        self._read_at = float("-inf")
 
     async def read(self, client: Client) -> float:
         """Handle the new runs, and return when to read again."""
         began = time.monotonic()
         async with self._lock:
-            if time.monotonic() - self.read_at > _FRESH_S:
+            if time.monotonic() - self._read_at > _FRESH_S:
                 now, found = datetime.now(UTC), set()
                 only: dict[str, Any] = {**self._only, self._since: self._after}
                 async for run in client.runs(**only):
@@ -72,12 +72,12 @@ class Feed:
                     if run.id not in self._seen:
                         with suppress(RunNotFoundError):
                             await self._handle(run)
-                self._after, self._seen, self.read_at = now - _OVERLAP, found, time.monotonic()
+                self._after, self._seen, self._read_at = now - _OVERLAP, found, time.monotonic()
         return min(max(_POLL_S, 10 * (time.monotonic() - began)), 10)
 
 
 class Bridge:
-    """Starts Celery's worker, and defines its tasks and schedules. Create it before the client connects.
+    """Starts Celery's worker, and defines its tasks and schedules.
 
     Args:
         app: from `load_app`.
@@ -97,16 +97,18 @@ class Bridge:
         given = [f"--{option}={value}" for option, value in options.items() if value is not None]
         alone = ["--without-gossip", "--without-mingle", "--without-heartbeat", "--hostname=celery@%h"]
         self.celery = CeleryProcess(["--quiet", "--app", name, "worker", *alone, *given], url)
-        ready = self.celery.wait_until_ready()
+
+    async def prepare(self) -> None:
+        """Wait for Celery's worker, and define its tasks. Call it before the client connects."""
+        ready = await self.celery.wait_until_ready()
         self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), OWN_QUEUE]
         self._jobs: list[asyncio.Task[None]] = []
-        self._loop = asyncio.get_running_loop()
-        self._client: asyncio.Future[Client] = self._loop.create_future()
+        self._client: asyncio.Future[Client] = asyncio.Future()
         self._revocations = Feed(
             self._on_revocation, "started_after", timedelta(seconds=REVOKE_EXPIRES), workflow=REVOKE
         )
         self._tasks = Tasks(self.celery, self.queues[0], self._catch_up)
-        _log.addFilter(self._tasks)
+        _log.addFilter(is_not_logged_by_celery)
         for task_name, (acks_late, per_second) in ready.tasks.items():
             self._tasks.define(name_for(task_name), acks_late, per_second)
 
@@ -118,9 +120,8 @@ class Bridge:
         async def announce(run_id: str) -> None:
             """Tell Celery's result backend and signals that the run of a task was cancelled."""
             with suppress(RunNotFoundError):
-                message = await self._message_of(run_id)
-                _, future = await asyncio.to_thread(self.celery.ask, "announce_cancel", message)
-                if (outcome := await asyncio.wrap_future(future))["state"] == states.FAILURE:
+                outcome = await self.celery.ask("announce_cancel", await self._message_of(run_id))
+                if outcome["state"] == states.FAILURE:
                     raise RuntimeError(f"{outcome['error']}: {outcome.get('text')}")
 
         self._announce = announce
@@ -140,25 +141,26 @@ class Bridge:
             job.cancel()
         await self.celery.close()
 
-    def _catch_up(self) -> None:
-        async def read() -> None:
-            with suppress(EngineError):  # as with a broker that is away, the task begins
-                await self._revocations.read(await self._client)
+    async def _catch_up(self) -> Client:
+        client = await self._connected()
+        with suppress(EngineError):  # as with a broker that is away, the task begins
+            await self._revocations.read(client)
+        return client
 
-        if time.monotonic() - self._revocations.read_at > _FRESH_S:
-            asyncio.run_coroutine_threadsafe(read(), self._loop).result()
+    async def _connected(self) -> Client:
+        return await asyncio.shield(self._client)  # steps begin while the client is still connecting
 
     async def _message_of(self, run_id: str) -> str:
-        run = await (await self._client).get(run_id)
+        run = await (await self._connected()).get(run_id)
         created = await anext(run.events())
         return str((await run.read_value(created.large) if created.large else created.data["input"])["message"])
 
     async def _on_revocation(self, run: RunSnapshot) -> None:
-        await asyncio.to_thread(self.celery.tell, "control", await self._message_of(run.id))
+        self.celery.tell("control", await self._message_of(run.id))
 
     async def _on_cancel(self, run: RunSnapshot) -> None:
         if ID in run.labels and run.queue in self.queues and run.cancelled_by != BY_CELERY and not run.successor:
-            await (await self._client).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
+            await (await self._connected()).start(self._announce.with_options(key=run.id, queue=run.queue), run.id)
 
     async def _tidy(self, client: Client) -> float:
         """Take the tasks that no worker knows, so that Celery fails them. Return when to look again."""

@@ -5,6 +5,7 @@ It reads the names of `Consumer`'s methods with their arguments, and writes the 
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import sys
@@ -23,8 +24,8 @@ from celery.utils.time import rate
 from celery.worker import state
 from celery.worker.pidbox import Pidbox
 from celery.worker.request import Request
-from kombu.utils import json
 from kombu.utils.encoding import safe_repr
+from kombu.utils.json import loads
 
 from osprotocol.celery._messages import KEY, REQUEUED, readable
 from osprotocol.celery._transport import Channel
@@ -61,7 +62,7 @@ class Consumer:
             name: (bool(task.acks_late), 0 if sender.disable_rate_limits else rate(task.rate_limit))
             for name, task in app.tasks.items()
         }
-        self._pipe.send((sender.pool.limit, list(app.amqp.queues.consume_from), tasks))
+        self._write(sender.pool.limit, list(app.amqp.queues.consume_from), tasks)
 
     def _on_signal(self, number: int, frame: object) -> None:
         """Keep working until the command says stop, so that time limits and revocations apply during a shutdown."""
@@ -70,7 +71,7 @@ class Consumer:
 
     def _read(self) -> None:
         try:
-            method, *arguments = self._pipe.recv()
+            method, *arguments = json.loads(self._pipe.recv_bytes())
         except (EOFError, OSError):
             self.kill()
         getattr(self, method)(*arguments)
@@ -90,7 +91,7 @@ class Consumer:
     def _process(self, number: int, text: str, is_redelivered: bool, handle: Callable[[Any], None]) -> None:
         self._requests[number] = None
         try:
-            raw, tasks = json.loads(text), self._celery.task_consumer
+            raw, tasks = loads(text), self._celery.task_consumer
             raw["properties"]["delivery_tag"] = number
             raw["properties"]["delivery_info"]["redelivered"] = is_redelivered
             raw["properties"].pop(KEY, None)
@@ -123,7 +124,7 @@ class Consumer:
 
     def control(self, text: str) -> None:
         """Obey a revocation."""
-        Pidbox(self._celery).node.handle_message(json.loads(text))
+        Pidbox(self._celery).node.handle_message(loads(text))
 
     def announce_stop(self, signal_name: str) -> None:
         """Say that no more tasks will come."""
@@ -171,7 +172,9 @@ class Consumer:
         if number in self._requeued:
             self._report(number, REQUEUED)
         elif isinstance(error, Retry | Ignore):
-            self._report(number, states.RETRY if isinstance(error, Retry) else states.IGNORED, _text_of(error))
+            self._report(
+                number, states.RETRY if isinstance(error, Retry) else states.IGNORED, _text_of(error) or "Ignored"
+            )
         elif isinstance(error, Terminated):
             self._report(number, states.REVOKED, "revoked")
         else:
@@ -193,7 +196,10 @@ class Consumer:
         with self._lock:
             self._requeued.discard(number)
             if self._requests.pop(number, False) is not False:
-                self._pipe.send((number, outcome))
+                self._write(number, outcome)
+
+    def _write(self, *values: Any) -> None:
+        self._pipe.send_bytes(json.dumps(values).encode())
 
 
 def _text_of(error: BaseException) -> str:

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import logging
 import os
+import socket
+import struct
 import subprocess
 import sys
-import threading
-from concurrent.futures import Future
 from contextlib import suppress
-from multiprocessing import Pipe
 from typing import Any, NamedTuple
 
 from osprotocol.errors import InvalidOptionError
 
 Outcome = dict[str, Any]
+_LENGTH = struct.Struct("!i")
+"""Precedes each message, as `multiprocessing.connection` expects on the other side."""
 _PROGRAM = "from osprotocol.celery._consumer import main; main()"
 
 
@@ -33,48 +35,56 @@ class Ready(NamedTuple):
 
 
 class CeleryProcess:
-    """Celery's worker: a program of its own, since it needs the main thread and forks. Any thread may use this."""
+    """Celery's worker: a program of its own, since it needs the main thread and forks."""
 
     def __init__(self, arguments: list[str], url: str) -> None:
-        self._pipe, theirs = Pipe()
+        self._socket, theirs = socket.socketpair()
         variables = {name: value for name, value in os.environ.items() if name != "REMAP_SIGTERM"} | {"OSP_URL": url}
         program = f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; {_PROGRAM}"
         with theirs:
             command = [sys.executable, "-c", program, str(theirs.fileno()), *arguments]
             self._process = subprocess.Popen(command, pass_fds=[theirs.fileno()], env=variables)
-        self._lock = threading.Lock()
         self._numbers = itertools.count(1)
-        self._outcomes: dict[int, Future[Outcome]] = {}
+        self._outcomes: dict[int, asyncio.Future[Outcome]] = {}
         self._is_closing = False
 
-    def wait_until_ready(self) -> Ready:
+    async def wait_until_ready(self) -> Ready:
         """Wait until it takes tasks."""
+        self._reader, self._writer = await asyncio.open_unix_connection(sock=self._socket)
         try:
-            ready = Ready(*self._pipe.recv())
+            ready = Ready(*await self._receive())
         except EOFError:
             problem = f"Celery's worker ended at its start with code {self._process.wait()}; see its output above"
             raise InvalidOptionError("--celery", problem) from None
-        threading.Thread(target=self._read, name="osprotocol-celery", daemon=True).start()
+        self._reading = asyncio.create_task(self._read())
         return ready
 
     def tell(self, method: str, *arguments: Any) -> None:
         """Call a method of the `Consumer`."""
-        with self._lock, suppress(OSError):  # `_read` handles its end
-            self._pipe.send((method, *arguments))
+        data = json.dumps([method, *arguments]).encode()
+        self._writer.write(_LENGTH.pack(len(data)) + data)
 
-    def ask(self, method: str, *arguments: Any) -> tuple[int, Future[Outcome]]:
-        """Call a method that has an outcome. Return the number of the call too."""
+    async def ask(self, method: str, *arguments: Any) -> Outcome:
+        """Call a method that has an outcome. A cancellation terminates its task."""
         number = next(self._numbers)
-        outcome = self._outcomes[number] = Future()
-        outcome.set_running_or_notify_cancel()
+        outcome = self._outcomes[number] = asyncio.Future()
         self.tell(method, number, *arguments)
-        return number, outcome
+        try:
+            return await outcome
+        except asyncio.CancelledError:
+            self.tell("abort", number)
+            raise
 
-    def _read(self) -> None:
+    async def _receive(self) -> Any:
+        [length] = _LENGTH.unpack(await self._reader.readexactly(_LENGTH.size))
+        return json.loads(await self._reader.readexactly(length))
+
+    async def _read(self) -> None:
         with suppress(EOFError, OSError):
             while True:
-                number, outcome = self._pipe.recv()
-                self._outcomes.pop(number).set_result(outcome)
+                number, outcome = await self._receive()
+                if not (waiting := self._outcomes.pop(number)).done():
+                    waiting.set_result(outcome)
         if not self._is_closing:
             # Nobody knows how far its tasks came, so they must be recovered as after any other crash.
             code = self._process.wait()
@@ -90,3 +100,4 @@ class CeleryProcess:
         with suppress(subprocess.TimeoutExpired):  # the solo pool does not read while a task runs
             await asyncio.to_thread(self._process.wait, 0.5 if self._outcomes else None)
         self._process.kill()
+        self._writer.close()

@@ -5,9 +5,8 @@ from __future__ import annotations
 import functools
 import itertools
 import logging
-import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any
 
@@ -15,7 +14,7 @@ from celery import states
 from celery.exceptions import reraise
 
 import osprotocol
-from osprotocol import Context, blocking, current_step
+from osprotocol import Client, Context, current_step
 from osprotocol.celery._messages import REQUEUED, THROTTLED, Hidden
 from osprotocol.celery._process import CeleryProcess, Outcome
 from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
@@ -24,7 +23,7 @@ BY_CELERY = "celery"
 """Who cancels the run of a task that Celery has reported as revoked."""
 _FIRST_EVENTS = 2
 """Those of a run that was started and claimed."""
-_LOOK_S = 0.1
+_REQUEUE_S = 0.1
 _SHORT_WAIT_S = 0.25
 _FIRST_SLEEP_S = 5
 
@@ -34,7 +33,6 @@ class Throttle:
 
     def __init__(self, per_second: float, now: float) -> None:
         self._interval_s = 1 / per_second
-        self._lock = threading.Lock()
         self._began_at = self._free_at = self._booked_until = now
 
     def postpone(self, now: float, last: Outcome) -> Outcome | None:
@@ -45,12 +43,11 @@ class Throttle:
         booked_at, turn = last.get("booked", now), last.get("turn", now)
         has_turn = "turn" in last and booked_at >= self._began_at
         if not has_turn or turn <= now + _SHORT_WAIT_S:
-            with self._lock:
-                booked_at, turn = now, max(now, self._free_at, self._booked_until)
-                if (self._free_at if has_turn else turn) <= now + _SHORT_WAIT_S:
-                    self._free_at = max(now, self._free_at) + self._interval_s
-                    return None
-                self._booked_until = turn + self._interval_s
+            booked_at, turn = now, max(now, self._free_at, self._booked_until)
+            if (self._free_at if has_turn else turn) <= now + _SHORT_WAIT_S:
+                self._free_at = max(now, self._free_at) + self._interval_s
+                return None
+            self._booked_until = turn + self._interval_s
         seconds = min(turn - now, max(_FIRST_SLEEP_S, now - booked_at))
         return {"state": THROTTLED, "booked": booked_at, "turn": turn, "seconds": seconds}
 
@@ -61,57 +58,59 @@ class Tasks:
     Args:
         celery: executes them.
         queue: is declared for them. Each run has the queue of its message.
-        before_delivery: is called in the step.
+        catch_up: passes new revocations to Celery, and returns the worker's client.
     """
 
-    def __init__(self, celery: CeleryProcess, queue: str, before_delivery: Callable[[], None]) -> None:
-        self._celery, self._queue, self._before_delivery = celery, queue, before_delivery
-        self._names: set[str] = set()
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        """Keep the failures of tasks out of our log: Celery has logged them, by its own rules."""
-        about = vars(record)
-        return not (about.get("workflow") in self._names and about.get("error_type") and about.get("step") is None)
+    def __init__(self, celery: CeleryProcess, queue: str, catch_up: Callable[[], Awaitable[Client]]) -> None:
+        self._celery, self._queue, self._catch_up = celery, queue, catch_up
 
     def define(self, name: str, acks_late: bool = True, per_second: float = 0) -> None:
         """Define one."""
         throttle = Throttle(per_second, time.time()) if per_second else None
-
-        def deliver(args: str, kwargs: str, message: Hidden, *, after: Outcome | None = None) -> Any:
-            """A Celery task. Send it with Celery."""
-            if throttle and (postponed := throttle.postpone(time.time(), after or {})):
-                return postponed
-            is_requeued = after is not None and after["state"] == REQUEUED
-            return self._deliver(message, is_redelivered=is_requeued or (acks_late and _has_lost_worker()))
-
+        _deliveries[name] = functools.partial(self._deliver, acks_late, throttle)
         defined = osprotocol.task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
-        self._names.add(name)
         defined.function = _until_settled(defined.function)
 
-    def _deliver(self, message: str, *, is_redelivered: bool) -> Outcome:
-        step = current_step()
-        self._before_delivery()
-        number, future = self._celery.ask("deliver", message, is_redelivered)
-        while not (future.done() or step.cancelled.is_set()):
-            with suppress(TimeoutError):
-                future.result(_LOOK_S)
-        if not future.done():
-            self._celery.tell("abort", number)
-        outcome = future.result()
-        if outcome["state"] == states.REVOKED and not step.cancelled.is_set():
+    async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, last: Outcome) -> Any:
+        """Return the text of a result or retry, and any other outcome as it is."""
+        if throttle and (postponed := throttle.postpone(time.time(), last)):
+            return postponed
+        client, run_id = await self._catch_up(), current_step().run_id
+        is_redelivered = last.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
+        outcome = await self._celery.ask("deliver", message, is_redelivered)
+        if outcome["state"] == states.REVOKED:
             with suppress(InvalidTransitionError, EngineError):  # its result then says that it was revoked
-                blocking().get(step.run_id).cancel(outcome["text"], by=BY_CELERY)
-        return outcome | {"run": step.run_id} if outcome["state"] in (states.FAILURE, states.REVOKED) else outcome
+                await (await client.get(run_id)).cancel(outcome["text"], by=BY_CELERY)
+        is_done = outcome["state"] in (states.SUCCESS, states.RETRY, states.IGNORED)
+        return outcome.get("text") if is_done else outcome | {"run": run_id}
 
 
-def _has_lost_worker() -> bool:
-    """Return whether the run of this step may have been delivered to a worker that is gone."""
-    try:
-        run = blocking().get(current_step().run_id)
-        events = itertools.islice(run.events(), count if (count := run.snapshot.event) > _FIRST_EVENTS else 0)
-        return any(event.type == "run.recovered" for event in events)
-    except EngineError:
-        return True
+_deliveries: dict[str, Callable[[str, Outcome], Awaitable[Any]]] = {}
+"""By the name of the task. What a closure holds would count as an argument of the step."""
+
+
+def deliver(args: str, kwargs: str, message: Hidden, *, after: Outcome | None = None) -> Any:
+    """A Celery task. Send it with Celery."""
+    # Not `async`: a sync step needs one of the worker's slots, and keeps it until the coroutine has ended.
+    return _deliveries[current_step().name](message, after or {})
+
+
+def is_not_logged_by_celery(record: logging.LogRecord) -> bool:
+    """A filter that keeps the failures of tasks out of our log. Celery logs them, by its own rules."""
+    about = vars(record)
+    return not (about.get("workflow") in _deliveries and about.get("error_type") and about.get("step") is None)
+
+
+async def _has_lost_worker(client: Client, run_id: str) -> bool:
+    """Return whether a run may have been delivered to a worker that is gone."""
+    with suppress(EngineError):
+        run = await client.get(run_id)
+        if (last := run.snapshot.event) <= _FIRST_EVENTS:
+            return False
+        async for event in run.events():
+            if event.type == "run.recovered" or event.number >= last:
+                return event.type == "run.recovered"
+    return True
 
 
 def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
@@ -125,10 +124,10 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
         outcome = await run_step(ctx, *args, **kwargs)
         for number in itertools.count(1):
             if not isinstance(outcome, dict) or "state" not in outcome:
-                return outcome  # a person has skipped the step
+                return outcome
             if outcome["state"] in (REQUEUED, THROTTLED):
-                await ctx.sleep(outcome.get("seconds", min(number * _LOOK_S, 60)))
-            elif "run" not in outcome or outcome["run"] == ctx.id:  # otherwise a person has retried that run
+                await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_S, 60)))
+            elif outcome.get("run", ctx.id) == ctx.id:  # otherwise a person has retried that run
                 break
             outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
         if outcome["state"] == states.FAILURE:

@@ -33,7 +33,7 @@ CELERY_GRACE = "365d"
 """Celery waits for its tasks without a limit."""
 
 
-def start_bridge(
+async def start_bridge(
     session: Session, name: str, targets: list[str], queues: list[str] | None, size: int | None, recycle: int | None
 ) -> tuple[Bridge, Served]:
     """Import a Celery application and the targets, and start Celery's worker."""
@@ -54,6 +54,7 @@ def start_bridge(
     show_warnings()
     options = {"concurrency": size, "max-tasks-per-child": recycle, "queues": ",".join(queues or ()) or None}
     bridge = Bridge(app, name, target_of(session.url, None).url, dict(options))
+    await bridge.prepare()
     served = {*bridge.queues, *(() if queues else native & {DEFAULT_QUEUE})}
     names = sorted(one.name for one in known_workflows().values() if one.queue in served)
     return bridge, Served(sorted(served), names, [] if queues else sorted(native - served))

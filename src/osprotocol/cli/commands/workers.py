@@ -103,7 +103,7 @@ async def worker(
     with _health_server(health) as probes:  # first: importing the targets can take long
         settings: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
         if celery:
-            bridge, served = start_bridge(session, celery, targets, queue, concurrency, recycle)
+            bridge, served = await start_bridge(session, celery, targets, queue, concurrency, recycle)
             settings |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size, "declared": bridge.queues}
         else:
             settings["selected"] = load_selection(targets)
