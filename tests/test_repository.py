@@ -18,7 +18,7 @@ COUNTED_SUFFIXES = {".py", ".sql", ".html", ".js", ".css"}
 
 # Where the world may be asked: paths in src/osprotocol, or folders ending in a slash.
 # The bridge may import only public names, and paces a program that has no virtual time.
-ASKS_TIME = ("_foundation/clock.py", "testing/", "celery/_bridge.py", "celery/_tasks.py")
+ASKS_TIME = ("_foundation/clock.py", "testing/", "celery/")
 ASKS_CHANCE = ("_foundation/clock.py", "_foundation/ids.py", "testing/")
 ASKS_SECRETS = (*ASKS_CHANCE, "server/")
 

@@ -135,7 +135,7 @@ async def test_a_send_that_kombu_repeats_after_its_commit_is_one_run(site):
             calls.append(args)
             real(*args)
             if len(calls) == 1:
-                raise errors.StoreError.__new__(errors.StoreError)
+                raise errors.StoreError("runs", "the answer was lost")
 
         with patch.object(BlockingClient, "start", start):
             id = echo.delay().id
@@ -211,3 +211,59 @@ async def test_a_deploy_deletes_the_schedule_of_a_removed_entry(new_site):
         (site.folder / "deployed").touch()
         site.start()
         await until_it(has_only_one)
+
+
+@bridge_only
+async def test_the_value_for_a_skipped_task_continues_its_chain(new_site):
+    site = new_site()
+    worker = site.start()
+    last = site.send("hold.s() | add.s(2)")
+    first = site.noted("holding").id
+    worker.kill()
+    site.start()
+    async with site.client() as client:
+        run = await run_of(client, first, ended=False)
+        await run.attend(lambda request: request.respond({"action": "skip", "value": 40}))
+    assert (site.result(first), site.result(last), len(site.notes("holding"))) == (40, 42, 1)
+
+
+@bridge_only
+def test_no_task_begins_once_its_revoke_has_returned(site):
+    last = site.send("hold.s().set(task_id='first-link') | echo.s()")
+    site.noted("holding", "first-link")
+    site.evaluate("app.control.revoke(id); (FOLDER / 'release-first-link').touch()", id=last)
+    site.noted("task_revoked", last)
+    assert site.tries(last) == 0
+
+
+@sqlite_only
+def test_a_chain_outlasts_an_outage_at_the_first_send_of_its_process(new_site):
+    site = new_site(
+        code="""
+        @signals.worker_process_init.connect
+        def lose_database(**_):
+            from osprotocol import BlockingClient, errors
+
+            def start(*args, real=BlockingClient.start):
+                BlockingClient.start = real
+                raise errors.StoreError("runs", "cannot connect")
+
+            BlockingClient.start = start
+        """,
+        task_publish_retry=False,
+    )
+    site.start()
+    assert site.call("add.s(1, 2) | add.s(3)") == 6
+
+
+@sqlite_only
+@pytest.mark.parametrize(("began_at", "begins"), [(0, False), (1, True)], ids=["the same worker", "a newer one"])
+def test_only_a_newer_worker_takes_a_throttled_task_before_its_turn(site, began_at, begins):
+    code = """
+        from osprotocol.celery._tasks import Throttle
+
+        hourly = Throttle(1 / 3600, 0)
+        first, second = hourly.postpone(0, {}), hourly.postpone(0, {})
+        first, second["turn"], Throttle(1 / 3600, began_at).postpone(second["seconds"], second) is None
+    """
+    assert site.evaluate(code, began_at=began_at) == (None, 3600, begins)

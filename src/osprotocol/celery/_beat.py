@@ -81,6 +81,8 @@ class Beat:
         if not runs:
             await client.start(send.with_options(key="first"), False)
             return 0
+        if runs[0].ended_at is None:
+            return 0.1 if runs[0].started_at else 1
         last_at = runs[0].created_at.astimezone(entry.app.timezone)
         # As in Celery, a schedule is not asked again before the time that it has named. Some rely on that.
         if (wait_s := float(runs[0].labels.get(_WAIT, 0)) - (entry.app.now() - runs[0].created_at).total_seconds()) > 0:

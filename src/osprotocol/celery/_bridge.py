@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from math import inf
 from typing import Any
 
 from celery import states
@@ -18,7 +19,7 @@ from celery.worker.state import REVOKE_EXPIRES
 import osprotocol
 from osprotocol import Client, RunSnapshot
 from osprotocol.celery._beat import Beat, close_connections
-from osprotocol.celery._messages import ID, OWN_QUEUE, REVOKE, Hidden, name_for
+from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
 from osprotocol.celery._process import CeleryProcess
 from osprotocol.celery._requirements import WORKER_INTERNALS, check_celery
 from osprotocol.celery._settings import errors_of, warnings_of
@@ -27,8 +28,6 @@ from osprotocol.errors import EngineError, InvalidOptionError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
 _POLL_S = 0.5
-_FRESH_S = 0.1
-"""A task begins only if the revocations were read this recently."""
 _OVERLAP = timedelta(seconds=30)
 """Covers commits that are out of order, and clocks that differ."""
 _CANCELS_KEPT = timedelta(days=7)
@@ -58,22 +57,36 @@ class Feed:
         self._after = datetime.now(UTC) - past
         self._seen: set[str] = set()
         self._lock = asyncio.Lock()
-        self._read_at = float("-inf")
+        self._read_at = -inf
 
     async def read(self, client: Client) -> float:
         """Handle the new runs, and return when to read again."""
-        began = time.monotonic()
         async with self._lock:
-            if time.monotonic() - self._read_at > _FRESH_S:
-                now, found = datetime.now(UTC), set()
-                only: dict[str, Any] = {**self._only, self._since: self._after}
-                async for run in client.runs(**only):
-                    found.add(run.id)
-                    if run.id not in self._seen:
-                        with suppress(RunNotFoundError):
-                            await self._handle(run)
-                self._after, self._seen, self._read_at = now - _OVERLAP, found, time.monotonic()
-        return min(max(_POLL_S, 10 * (time.monotonic() - began)), 10)
+            now = datetime.now(UTC)
+            self._seen = await self._read(client, stops_at_seen=False)
+            self._after = now - _OVERLAP
+        return min(max(_POLL_S, 10 * (time.monotonic() - self._read_at)), 10)
+
+    async def catch_up(self, client: Client) -> None:
+        """Handle the newest runs, unless that has just happened."""
+        if self._read_at < (fresh := time.monotonic() - FRESH_S):
+            async with self._lock:
+                if self._read_at < fresh:
+                    await self._read(client, stops_at_seen=self._read_at > -inf)
+
+    async def _read(self, client: Client, *, stops_at_seen: bool) -> set[str]:
+        began, found = time.monotonic(), set()
+        only: dict[str, Any] = {**self._only, self._since: self._after}
+        async for run in client.runs(**only):
+            found.add(run.id)
+            if run.id not in self._seen:
+                with suppress(RunNotFoundError):
+                    await self._handle(run)
+                self._seen.add(run.id)
+            elif stops_at_seen:
+                break
+        self._read_at = began
+        return found
 
 
 class Bridge:
@@ -144,7 +157,7 @@ class Bridge:
     async def _catch_up(self) -> Client:
         client = await self._connected()
         with suppress(EngineError):  # as with a broker that is away, the task begins
-            await self._revocations.read(client)
+            await self._revocations.catch_up(client)
         return client
 
     async def _connected(self) -> Client:

@@ -5,18 +5,19 @@ It reads the names of `Consumer`'s methods with their arguments, and writes the 
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import signal
 import sys
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from multiprocessing.connection import Connection
 from typing import Any, NoReturn
 
-from billiard.einfo import ExceptionWithTraceback
+from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import platforms, signals, states
 from celery.exceptions import Ignore, NotRegistered, Retry, Terminated
 from celery.utils.serialization import get_pickled_exception
@@ -27,7 +28,8 @@ from celery.worker.request import Request
 from kombu.utils.encoding import safe_repr
 from kombu.utils.json import loads
 
-from osprotocol.celery._messages import KEY, REQUEUED, readable
+from osprotocol import OSProtocolError, blocking, connect
+from osprotocol.celery._messages import KEY, OWN_QUEUE, REQUEUED, REVOKE, readable, remote
 from osprotocol.celery._transport import Channel
 
 
@@ -45,6 +47,7 @@ class Consumer:
 
     def _on_init(self, instance: Any, conf: Any, **_: Any) -> None:
         os.environ["OSP_URL"] = self._url  # `--db` takes precedence over Django's settings
+        _warm_up()
         conf.broker_connection_retry = conf.broker_connection_retry_on_startup = False  # it would drop its deliveries
         self._announce_ready, instance.on_consumer_ready = instance.on_consumer_ready, self._on_ready
         signals.task_received.connect(self._on_received)
@@ -87,6 +90,22 @@ class Consumer:
     def announce_cancel(self, number: int, text: str) -> None:
         """Tell the result backend and the signals that the run of a task was cancelled."""
         self._process(number, text, False, self._announce_cancel)
+
+    def skip(self, number: int, text: str, value: Any) -> None:
+        """Let a task succeed with a value that a person has given, so that its callbacks and hooks follow."""
+        self._process(number, text, False, partial(self._skip, value))
+
+    def _skip(self, value: Any, message: Any) -> None:
+        app = self._celery.app
+        kind = type(app.tasks[message.headers["task"]])
+        members = dict.fromkeys(("run", "__call__"), lambda *_, **__: value) | {"__trace__": None}
+        request = Request(
+            message, app=app, hostname=self._celery.hostname, task=type(kind.__name__, (kind,), members)()
+        )
+        request.expires = None  # it had begun in time
+        if isinstance(returned := request.execute(), ExceptionInfo):
+            self._report_exception(request, returned)
+        self._report(message.delivery_tag, states.SUCCESS, safe_repr(value))
 
     def _process(self, number: int, text: str, is_redelivered: bool, handle: Callable[[Any], None]) -> None:
         self._requests[number] = None
@@ -172,9 +191,7 @@ class Consumer:
         if number in self._requeued:
             self._report(number, REQUEUED)
         elif isinstance(error, Retry | Ignore):
-            self._report(
-                number, states.RETRY if isinstance(error, Retry) else states.IGNORED, _text_of(error) or "Ignored"
-            )
+            self._report(number, states.RETRY if isinstance(error, Retry) else states.IGNORED, _text_of(error))
         elif isinstance(error, Terminated):
             self._report(number, states.REVOKED, "revoked")
         else:
@@ -200,6 +217,18 @@ class Consumer:
 
     def _write(self, *values: Any) -> None:
         self._pipe.send_bytes(json.dumps(values).encode())
+
+
+def _warm_up() -> None:
+    """Import what a send needs before the pool forks. It would take a second of each process's first time limit."""
+
+    async def connect_once() -> None:
+        async with connect(worker=False):
+            blocking(detached=True).create_run(remote(REVOKE, None).with_options(queue=OWN_QUEUE), "", "", "")
+
+    # `asyncio.run` would leave tasks without a default loop. The command reports a database that it cannot open.
+    with closing(asyncio.new_event_loop()) as loop, suppress(OSProtocolError):
+        loop.run_until_complete(connect_once())
 
 
 def _text_of(error: BaseException) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import suppress
 from typing import Any
 
@@ -9,8 +10,8 @@ from celery.utils.functional import maybe_list
 from kombu.matcher import match
 from kombu.utils import json
 
-from osprotocol import blocking
-from osprotocol.celery._messages import ID, OWN_QUEUE, REVOKE, label_for, readable, remote
+from osprotocol import BlockingClient, blocking
+from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, label_for, readable, remote
 from osprotocol.errors import InvalidTransitionError
 
 
@@ -53,12 +54,20 @@ def _revoke(command: dict[str, Any]) -> None:
     client, stored = blocking(detached=True), json.dumps(command | {"reply_to": None})
     record = remote(REVOKE, REVOKE_EXPIRES).with_options(queue=OWN_QUEUE)
     client.start(record, "", readable(command["arguments"])[:1_024], stored)
-    for task_id in maybe_list(command["arguments"].get("task_id")) or ():
-        for found in client.runs(label=f"{ID}={label_for(task_id)}", status="pending"):
+    stopped = [_cancel_waiting(client, task_id) for task_id in maybe_list(command["arguments"].get("task_id")) or ()]
+    if not (stopped and all(stopped)):
+        time.sleep(FRESH_S)  # from then on, no worker begins them
+
+
+def _cancel_waiting(client: BlockingClient, task_id: object) -> bool:
+    """Return whether the task has runs, and all of them have ended now."""
+    runs = [client.get(found.id) for found in client.runs(label=f"{ID}={label_for(task_id)}")]
+    for run in runs:
+        if run.status == "pending":
             with suppress(InvalidTransitionError):  # it has ended meanwhile
-                run = client.get(found.id)
                 run.pause("revoked")  # a cancel would terminate a task that has begun meanwhile
                 if run.attempt:
                     run.resume()
                 else:
                     run.cancel("revoked")
+    return bool(runs) and all(run.snapshot.ended_at for run in runs)

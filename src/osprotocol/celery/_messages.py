@@ -20,7 +20,9 @@ KEY = "osp_key"
 OWN_QUEUE = "celery.bridge"
 """Every worker of the bridge serves this queue, and no other worker does."""
 REVOKE = "celery.revoke"
-REQUEUED, THROTTLED = "REQUEUED", "THROTTLED"
+FRESH_S = 0.05
+"""A task begins only if its worker has read the revocations this recently."""
+REQUEUED, THROTTLED, SKIPPED = "REQUEUED", "THROTTLED", "SKIPPED"
 """The outcomes of a delivery, besides the states of Celery, after which the message is delivered again."""
 _NAME_CHARACTERS = 128
 

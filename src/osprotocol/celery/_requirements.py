@@ -16,7 +16,10 @@ WORKER_INTERNALS = (
     "celery.worker.pidbox:Pidbox",
     "celery.worker.state:should_stop",
     "celery.worker.consumer:Consumer.create_task_handler",
-    *(f"celery.worker.request:Request.{name}" for name in ("_announce_revoked", "cancel", "on_reject", "on_success")),
+    *(
+        f"celery.worker.request:Request.{name}"
+        for name in ("_announce_revoked", "cancel", "execute", "on_reject", "on_success")
+    ),
 )
 
 

@@ -15,12 +15,13 @@ from celery.exceptions import reraise
 
 import osprotocol
 from osprotocol import Client, Context, current_step
-from osprotocol.celery._messages import REQUEUED, THROTTLED, Hidden
+from osprotocol.celery._messages import REQUEUED, SKIPPED, THROTTLED, Hidden
 from osprotocol.celery._process import CeleryProcess, Outcome
 from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
 
 BY_CELERY = "celery"
 """Who cancels the run of a task that Celery has reported as revoked."""
+_DONE = "Celery reports "
 _FIRST_EVENTS = 2
 """Those of a run that was started and claimed."""
 _REQUEUE_S = 0.1
@@ -72,17 +73,22 @@ class Tasks:
         defined.function = _until_settled(defined.function)
 
     async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, last: Outcome) -> Any:
-        """Return the text of a result or retry, and any other outcome as it is."""
-        if throttle and (postponed := throttle.postpone(time.time(), last)):
-            return postponed
-        client, run_id = await self._catch_up(), current_step().run_id
-        is_redelivered = last.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
-        outcome = await self._celery.ask("deliver", message, is_redelivered)
+        """Return an outcome that completes the run as text, and any other as it is."""
+        run_id, is_skipped = current_step().run_id, last.get("state") == SKIPPED
+        if throttle and not is_skipped and (postponed := throttle.postpone(time.time(), last)):
+            return postponed | {"run": run_id}
+        client = await self._catch_up()
+        if is_skipped:
+            outcome = await self._celery.ask("skip", message, last["value"])
+        else:
+            is_redelivered = last.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
+            outcome = await self._celery.ask("deliver", message, is_redelivered)
         if outcome["state"] == states.REVOKED:
             with suppress(InvalidTransitionError, EngineError):  # its result then says that it was revoked
                 await (await client.get(run_id)).cancel(outcome["text"], by=BY_CELERY)
-        is_done = outcome["state"] in (states.SUCCESS, states.RETRY, states.IGNORED)
-        return outcome.get("text") if is_done else outcome | {"run": run_id}
+        if outcome["state"] in (states.SUCCESS, states.RETRY, states.IGNORED):
+            return _DONE + ": ".join(outcome.values())
+        return outcome | {"run": run_id}
 
 
 _deliveries: dict[str, Callable[[str, Outcome], Awaitable[Any]]] = {}
@@ -123,11 +129,13 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
     async def run(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
         outcome = await run_step(ctx, *args, **kwargs)
         for number in itertools.count(1):
-            if not isinstance(outcome, dict) or "state" not in outcome:
-                return outcome
-            if outcome["state"] in (REQUEUED, THROTTLED):
+            if isinstance(outcome, str) and outcome.startswith(_DONE):
+                return outcome.removeprefix(_DONE)
+            if not (isinstance(outcome, dict) and {"state", "run"} <= outcome.keys()):
+                outcome = {"state": SKIPPED, "value": outcome}  # a person's answer
+            elif outcome["state"] in (REQUEUED, THROTTLED):
                 await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_S, 60)))
-            elif outcome.get("run", ctx.id) == ctx.id:  # otherwise a person has retried that run
+            elif outcome["run"] == ctx.id:  # otherwise a person has retried that run
                 break
             outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
         if outcome["state"] == states.FAILURE:

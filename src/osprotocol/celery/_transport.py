@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -22,9 +23,11 @@ from osprotocol import blocking
 from osprotocol.celery import _control
 from osprotocol.celery._messages import ID, KEY, RETRY, label_for, name_for, readable, remote
 from osprotocol.celery._settings import has_own_scheduler, uses_bridge
-from osprotocol.errors import IdempotencyConflictError, StoreError, UnreachableError
+from osprotocol.errors import IdempotencyConflictError, StoreError
 
 Message = dict[str, Any]
+_RECONNECT_S = 2
+_log = logging.getLogger("osprotocol")
 
 
 def _refuse(what: str, advice: str) -> NoReturn:
@@ -55,8 +58,17 @@ class Channel(virtual.Channel):
         )
         shown = [_shown(headers, sender, part) for part in ("args", "kwargs")]
         is_atomic = self._is_atomic() and not _continues(headers, sender)
-        with suppress(IdempotencyConflictError):  # it was committed; only its delivery tag or its ID is new
-            blocking(detached=not is_atomic).start(workflow, *shown, json.dumps(message))
+        while True:
+            try:
+                with suppress(IdempotencyConflictError):  # it was committed; only its delivery tag or its ID is new
+                    blocking(detached=not is_atomic).start(workflow, *shown, json.dumps(message))
+                return
+            except StoreError as error:
+                if is_atomic or not self.is_in_worker:
+                    raise
+                # Otherwise Celery would fail a task that has had its effect, and drop its retry or its chain.
+                _log.warning("cannot send %s yet: %s", headers["task"], error)
+                time.sleep(_RECONNECT_S)
 
     def _is_atomic(self) -> bool:
         if not self.connection.client.transport_options.get("atomic"):
@@ -134,7 +146,7 @@ class Transport(virtual.Transport):
     can_parse_url = True
     default_connection_params: ClassVar[dict[str, str]] = {}
     polling_interval = 0.05
-    connection_errors = (*virtual.Transport.connection_errors, StoreError, UnreachableError)
+    connection_errors = (*virtual.Transport.connection_errors, StoreError)
     implements = virtual.Transport.implements.extend(asynchronous=True)  # the worker then uses its event loop
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
@@ -187,4 +199,4 @@ def _instant(text: str | None) -> datetime | None:
 
 @cache
 def _warn_of_priority(name: str) -> None:
-    logging.getLogger("osprotocol").warning("the priority of %s has no effect; give urgent tasks their own queue", name)
+    _log.warning("the priority of %s has no effect; give urgent tasks their own queue", name)
