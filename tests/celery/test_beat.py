@@ -6,8 +6,6 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.processes.waiting import until_it
-
 CODE = """
     from datetime import timedelta
     from celery import schedules
@@ -58,6 +56,16 @@ CLOCK = """
     app.now = now
     signals.beat_init.connect(note_signal)
 """
+# The bridge's schedules follow the real clock, so they catch up on a minute. That needs a stand-in for their task.
+BACKFILL = """
+    import osprotocol
+
+    for schedule in osprotocol.blocking().schedules():
+        @osprotocol.task(name=schedule.name, queue="celery.bridge")
+        async def send(is_due: bool = True) -> None: ...
+
+        schedule.backfill(start, end)
+"""
 
 
 @pytest.fixture
@@ -99,29 +107,23 @@ def test_both_workers_answer_a_ping(site):
     assert len(site.ping(workers=2)) == 2
 
 
-async def strike_four(site):
+def strike_four(site):
     if not site.url:
         site.noted("beat_init")
         (site.folder / "four").touch()
         return
     yesterday = datetime.now(ZONE).replace(hour=4, minute=0) - timedelta(days=1)
-    async with site.client() as client:
-
-        async def are_declared():
-            return len(await client.schedules()) == 2
-
-        await until_it(are_declared)
-        for schedule in await client.schedules():
-            await schedule.backfill(yesterday - timedelta(minutes=1), yesterday)
+    site.until(lambda: site.evaluate("import osprotocol; len(osprotocol.blocking().schedules())") == 2)
+    site.evaluate(BACKFILL, start=yesterday - timedelta(minutes=1), end=yesterday)
 
 
-async def test_crontabs_fire_in_the_applications_zone_and_old_results_are_removed(new_site, broker):
+def test_crontabs_fire_in_the_applications_zone_and_old_results_are_removed(new_site, broker):
     site = new_site(code=NIGHTLY + CLOCK * (broker == "reference"), result_backend=DATABASE, timezone=ZONE.key)
     long_ago = datetime(2020, 1, 1, tzinfo=ZONE)
     site.evaluate("app.now = lambda: at; app.backend.store_result('old', 1, 'SUCCESS')", at=long_ago)
     site.start_beat()
     site.start()
-    await strike_four(site)
+    strike_four(site)
     site.noted("mark", "nightly")
     site.noted("task_postrun", sender="celery.backend_cleanup", state="SUCCESS")
     assert site.stored("old").state == "PENDING"

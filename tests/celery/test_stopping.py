@@ -20,10 +20,8 @@ async def question(client):
 def test_a_shutdown_waits_for_a_long_task_and_leaves_the_rest_to_the_next_worker(new_site):
     site = new_site()
     worker = site.start()
-    site.call("hourly")
-    queued = [site.send("hourly")]
     long, short = site.hold(), site.hold("hold_late")
-    queued += [site.send("echo") for _ in range(12)] + [site.send("echo", countdown=1)]
+    queued = [site.send("echo") for _ in range(12)] + [site.send("echo", countdown=1)]
     site.ping()
     worker.signal()
     stopping = site.noted("worker_shutting_down", how="Warm")
@@ -67,10 +65,8 @@ async def test_after_a_kill_only_a_started_task_without_acks_late_needs_a_person
     """On Redis, that task is lost, and the others come back after an hour."""
     site = new_site()
     worker = site.start()
-    site.call("hourly")
-    queued = [site.send("hourly")]
     early, late = site.hold(), site.hold("hold_late")
-    queued += [site.send("echo") for _ in range(12)]
+    queued = [site.send("echo") for _ in range(12)]
     site.ping()
     worker.kill()
     site.release()
