@@ -10,6 +10,7 @@ from pathlib import Path
 from celery import Celery, Task, chain, chord, group, signals  # noqa: F401 - for the code of tests
 from celery.exceptions import Ignore, Reject, SoftTimeLimitExceeded
 from celery.utils.log import get_task_logger
+from celery.worker.request import Request
 from shop_settings import SETTINGS
 
 FOLDER = Path(__file__).parent
@@ -57,6 +58,12 @@ class Noting(Task):
 
     def after_return(self, status, retval, task_id, args, kwargs, einfo):
         note("after_return", task_id, state=status)
+
+
+class NotingRequest(Request):
+    def on_timeout(self, soft, timeout):
+        super().on_timeout(soft, timeout)
+        note("on_timeout", self.id)
 
 
 class Parcel:
@@ -142,6 +149,11 @@ def mark(self, label, **facts):
 @app.task
 def fail(*_, **__):
     raise ValueError("out of stock")
+
+
+@app.task
+def return_parcel():
+    return Parcel("result")
 
 
 @app.task
@@ -254,7 +266,7 @@ hold_late = variant("hold_late", _hold, acks_late=True)
 hold_tracked = variant("hold_tracked", _hold, track_started=True)
 hold_tidily = variant("hold_tidily", _hold, cleans_up=True)
 soft_limited = variant("soft_limited", _hold, soft_time_limit=1, cleans_up=True)
-hard_limited = variant("hard_limited", _hold, time_limit=0.5)
+hard_limited = variant("hard_limited", _hold, time_limit=0.5, Request=NotingRequest)
 hold_unacknowledged = variant("hold_unacknowledged", _hold, acks_late=True, acks_on_failure_or_timeout=False)
 die = variant("die", _die_once)
 die_late = variant("die_late", _die_once, acks_late=True)

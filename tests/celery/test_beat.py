@@ -50,7 +50,7 @@ CLOCK = """
     from datetime import datetime, timedelta
 
     def now():
-        night = datetime(2020, 1, 1, 3, 59, 59, tzinfo=app.timezone)
+        night = datetime(2200, 1, 1, 3, 59, 59, tzinfo=app.timezone)
         return night + timedelta(seconds=2 if (FOLDER / "four").exists() else 0)
 
     app.now = now

@@ -133,6 +133,10 @@ def test_a_compressed_message_arrives(site, compression):
     assert site.call("echo", "ab" * 500, compression=compression) == "ab" * 500
 
 
+def test_a_result_that_json_cannot_hold_fails_the_task(site):
+    assert site.outcome(site.send("return_parcel")).error == "EncodeError"
+
+
 def test_a_pickle_is_refused_by_default(site):
     label = str(uuid4())
     id = site.send(f"unwrap.s(Parcel({label!r}))", serializer="pickle")

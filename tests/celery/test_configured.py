@@ -16,6 +16,12 @@ CODE = """
         Queue("sport", news, routing_key="sport.#"),
     ]
 
+    def greet(signal, **_):
+        mark.delay(signal.name)
+
+    for sent_at_start in (signals.worker_init, signals.worker_process_init, signals.worker_ready):
+        sent_at_start.connect(greet)
+
     @app.task(bind=True)
     def mail_receipt(self, retries=0):
         if self.request.retries < retries:
@@ -105,6 +111,11 @@ def test_a_pickle_that_cannot_be_decoded_does_not_stop_the_worker(site):
 
 def test_the_setting_for_lost_workers_runs_a_task_again(site):
     assert site.call("die") == "survived"
+
+
+@pytest.mark.parametrize("signal", ["worker_init", "worker_process_init", "worker_ready"])
+def test_a_worker_sends_a_task_while_it_starts(site, signal):
+    site.noted("mark", signal)
 
 
 def test_an_annotation_sets_a_limit(site):

@@ -1,6 +1,7 @@
 """Revoking tasks, and health checks."""
 
 import os
+import re
 import signal
 
 from tests.celery.conftest import bridge_only
@@ -8,9 +9,11 @@ from tests.celery.site import PATIENCE_S
 
 
 def revoke(site, id, **options):
-    """A worker handles commands in order, so it knows of the revocation once it answers a ping."""
+    """Revoke, and wait until the worker has heard of it."""
     site.evaluate("app.control.revoke(id, **options)", id=id, options=options)
-    assert site.ping()
+    if not options:
+        line = re.compile(f"flagged as revoked: .*{id if isinstance(id, str) else id[0]}")
+        site.until(lambda: line.search(site.worker.log), line.pattern)
 
 
 def assert_discarded(site, id):
@@ -61,6 +64,21 @@ def test_a_later_link_of_a_chain_is_revoked_before_it_is_sent(site):
     revoke(site, last)
     site.release(first)
     assert_discarded(site, last)
+
+
+def test_a_revoked_task_in_a_chord_fails_its_body(site):
+    site.hold(), site.hold()
+    body, member = site.evaluate("body = chord([echo.s(1), echo.s(2)])(total.s()); body.id, body.parent[0].id")
+    revoke(site, member)
+    site.release()
+    assert site.outcome(body).state == "FAILURE"
+
+
+def test_a_task_is_terminated_by_its_stamp(site):
+    id = site.evaluate("signature = hold.s(); signature.stamp(batch='bad'); signature.delay().id")
+    site.noted("holding", id)
+    site.evaluate("app.control.revoke_by_stamped_headers({'batch': 'bad'}, terminate=True)")
+    assert site.noted("task_revoked", id).terminated
 
 
 def test_a_running_task_finishes_despite_a_revoke(site):

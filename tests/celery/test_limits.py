@@ -18,6 +18,7 @@ def test_a_hard_limit_reaches_the_result_the_errback_the_hooks_and_the_signal(si
     ]
     assert errors == ["TimeLimitExceeded"] * 4
     assert site.noted("after_return", id).state == "FAILURE"
+    site.noted("on_timeout", id)
     site.logged(f"Hard time limit (0.5s) exceeded for shop.hard_limited[{id}]")
 
 

@@ -15,6 +15,13 @@ def test_as_many_tasks_run_at_once_as_there_are_processes(site):
     assert site.result(third)["pid"] == pids[0]
 
 
+def test_waiting_tasks_begin_in_the_order_in_which_they_were_sent(site):
+    first, _ = site.hold(), site.hold()
+    ids = [site.send(task) for task in ["echo", "whereabouts"] * 8]
+    site.release(first)
+    assert sorted(ids, key=lambda id: site.noted("task_prerun", id).at) == ids
+
+
 def test_a_task_sees_what_the_worker_and_its_process_prepared(site):
     seen = site.call("whereabouts")
     assert (seen["worker"], seen["process"], seen["is_main_thread"]) == (site.worker.main_pid, seen["pid"], True)

@@ -1,5 +1,6 @@
 """Workers that stop, and workers that are killed."""
 
+import os
 import signal
 import time
 
@@ -38,7 +39,8 @@ def test_an_interrupted_worker_sends_its_signals_and_answers_no_more(new_site):
     site = new_site()
     worker = site.start()
     site.hold(), site.hold()
-    worker.signal(signal.SIGINT)
+    worker.must_live = False
+    os.killpg(worker.pid, signal.SIGINT)  # as Ctrl-C does
     site.noted("worker_shutting_down")
     site.release()
     worker.wait()
