@@ -14,6 +14,10 @@ REFERENCE = pytest.param("reference", marks=pytest.mark.long)
 
 bridge_only = pytest.mark.parametrize("broker", BRIDGES)
 sqlite_only = pytest.mark.parametrize("broker", BRIDGES[:1])
+# For a scenario that starts a worker and does not depend on the engine.
+once_in_ci = pytest.mark.parametrize(
+    "broker", [REFERENCE, BRIDGES[0], pytest.param("postgres", marks=pytest.mark.long)]
+)
 
 
 @pytest.fixture(params=[REFERENCE, *BRIDGES])

@@ -6,6 +6,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from tests.celery.conftest import once_in_ci
+
 CODE = """
     from datetime import timedelta
     from celery import schedules
@@ -117,6 +119,7 @@ def strike_four(site):
     site.evaluate(BACKFILL, start=yesterday - timedelta(minutes=1), end=yesterday)
 
 
+@once_in_ci
 def test_crontabs_fire_in_the_applications_zone_and_old_results_are_removed(new_site, broker):
     site = new_site(code=NIGHTLY + CLOCK * (broker == "reference"), result_backend=DATABASE, timezone=ZONE.key)
     long_ago = datetime(2020, 1, 1, tzinfo=ZONE)

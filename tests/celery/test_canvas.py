@@ -4,6 +4,8 @@ from uuid import uuid4
 
 import pytest
 
+from tests.celery.conftest import once_in_ci
+
 CANVASES = {
     "chain": ("add.s(1, 2) | add.s(3) | add.s(4)", 10),
     "immutable": ("add.s(1, 2) | add.si(3, 4)", 7),
@@ -53,6 +55,7 @@ def test_a_stamp_reaches_the_task(site):
     assert site.result(site.evaluate(code))["stamps"] == {"batch": "b7"}
 
 
+@once_in_ci
 def test_a_chord_finishes_with_results_in_a_database(new_site):
     site = new_site(result_backend="db+sqlite:///results.db?timeout=200")
     site.stored("none")  # creates the tables

@@ -4,6 +4,8 @@ from uuid import uuid4
 
 import pytest
 
+from tests.celery.conftest import once_in_ci
+
 CODE = """
     from kombu import Exchange, Queue
 
@@ -109,6 +111,7 @@ def test_a_pickle_that_cannot_be_decoded_does_not_stop_the_worker(site):
     assert site.call("echo", 1) == 1
 
 
+@once_in_ci
 def test_the_setting_for_lost_workers_runs_a_task_again(site):
     assert site.call("die") == "survived"
 

@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.celery.conftest import once_in_ci
+
 
 def test_a_task_cleans_up_at_its_soft_limit(site):
     assert site.call("soft_limited") == "cleaned up"
@@ -75,6 +77,7 @@ def deaths(site):
 
 
 @pytest.mark.parametrize("task", ["die", "die_late"])
+@once_in_ci
 def test_a_dead_child_reaches_the_result_the_errback_and_the_signal(site, deaths, task):
     id = deaths[task]
     errors = [site.outcome(id).error] + [site.noted(kind, id).error for kind in ("errback", "task_failure")]
@@ -82,15 +85,18 @@ def test_a_dead_child_reaches_the_result_the_errback_and_the_signal(site, deaths
     assert (site.tries(id), site.notes("on_failure", id), site.notes("after_return", id)) == (1, [], [])
 
 
+@once_in_ci
 def test_a_dead_child_spares_other_tasks(site, deaths):
     assert (site.result(deaths["other"]), site.tries(deaths["other"])) == ("released", 1)
 
 
+@once_in_ci
 def test_a_dead_child_in_a_chord_fails_its_body(site, deaths):
     assert site.outcome(deaths["chord"]).state == "FAILURE"
 
 
 @pytest.mark.parametrize(("task", "retries"), [("die_rejected", 0), ("die_retried", 1)])
+@once_in_ci
 def test_a_task_that_asks_for_it_runs_again_after_its_child_died(site, deaths, task, retries):
     id = deaths[task]
     assert (site.result(id), site.tries(id), site.notes("task_failure", id)) == ("survived", 2, [])

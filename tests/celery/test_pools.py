@@ -4,6 +4,8 @@ from collections import Counter
 
 import pytest
 
+from tests.celery.conftest import once_in_ci
+
 
 def test_as_many_tasks_run_at_once_as_there_are_processes(site):
     first, second = site.hold(), site.hold()
@@ -27,6 +29,7 @@ def test_a_task_sees_what_the_worker_and_its_process_prepared(site):
     assert (seen["worker"], seen["process"], seen["is_main_thread"]) == (site.worker.main_pid, seen["pid"], True)
 
 
+@once_in_ci
 def test_the_thread_pool_runs_tasks_together_in_the_workers_process(new_site):
     site = new_site(worker_pool="threads")
     worker = site.start()
@@ -38,6 +41,7 @@ def test_the_thread_pool_runs_tasks_together_in_the_workers_process(new_site):
     assert worker.wait() == 0
 
 
+@once_in_ci
 def test_the_solo_pool_runs_one_task_at_a_time_in_the_main_thread(new_site):
     site = new_site(worker_pool="solo")
     pid = site.start().main_pid
@@ -48,6 +52,7 @@ def test_the_solo_pool_runs_one_task_at_a_time_in_the_main_thread(new_site):
 
 
 @pytest.mark.parametrize(("setting", "option"), [(2, None), (50, 2)], ids=["setting", "option"])
+@once_in_ci
 def test_a_process_is_replaced_after_so_many_tasks(new_site, setting, option):
     site = new_site(worker_max_tasks_per_child=setting)
     site.start(concurrency=1, recycle=option)

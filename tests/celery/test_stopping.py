@@ -5,7 +5,7 @@ import signal
 import time
 
 from osprotocol._foundation.limits import SHUTDOWN_GRACE_MS
-from tests.celery.conftest import bridge_only
+from tests.celery.conftest import bridge_only, once_in_ci
 from tests.processes.waiting import until_it
 
 
@@ -35,6 +35,7 @@ def test_a_shutdown_waits_for_a_long_task_and_leaves_the_rest_to_the_next_worker
     assert {(site.outcome(id).state, site.tries(id)) for id in [*queued, long, short]} == {("SUCCESS", 1)}
 
 
+@once_in_ci
 def test_an_interrupted_worker_sends_its_signals_and_answers_no_more(new_site):
     site = new_site()
     worker = site.start()
