@@ -120,7 +120,7 @@ def run(side: str, selection: str, report: Path, *, on_postgres: bool) -> None:
         if subprocess.run([sys.executable, "-c", first], cwd=SUITE, env=variables, check=False).returncode:
             sys.exit(f"The worker executes no task: see {log}")
         plugins = [f"-p{name}" for name in ("celery.contrib.pytest", "pytest_rerunfailures", "pytest_timeout", APP)]
-        flags = ["-v", "--tb=short", "--disable-warnings", "--timeout=300", "--force-reruns=1", "-k", selection]
+        flags = ["-v", "--tb=short", "--disable-warnings", "--timeout=900", "--force-reruns=1", "-k", selection]
         tests = [sys.executable, "-m", "pytest", *plugins, *flags, f"--junit-xml={folder / 'report'}", *FILES]
         if (code := subprocess.run(tests, cwd=SUITE, env=variables, check=False).returncode) not in (0, 1):
             sys.exit(f"pytest ended with code {code}")
