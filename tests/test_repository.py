@@ -72,6 +72,7 @@ DOORS = {
     "sqlalchemy": ("_runtime/receipts/with_sqlalchemy.py", "_postgres/caller_transaction.py"),
     "django": (
         "django/",
+        "celery/",
         "cli/django_project.py",
         "_runtime/django_connections.py",
         "_runtime/processes/django_setup.py",

@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 _url = urlsplit(os.environ.get("OSP_URL", ""))
 
 SECRET_KEY = "for tests"
-INSTALLED_APPS = ["osprotocol.django"] if _url.path else []
+INSTALLED_APPS = ["osprotocol.django"] if _url.path and "WITHOUT_APP" not in os.environ else []
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "shop.db"}}
 if _url.scheme == "postgresql":
     _address = {"HOST": _url.hostname, "PORT": _url.port, "USER": _url.username, "NAME": _url.path[1:]}

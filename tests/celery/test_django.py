@@ -4,7 +4,7 @@ from uuid import uuid4
 
 import pytest
 
-from tests.celery.conftest import bridge_only
+from tests.celery.conftest import bridge_only, sqlite_only
 
 CODE = """
     import django
@@ -44,7 +44,8 @@ def atomic_site(shared_site):
 
 
 def test_a_task_runs_before_the_transaction_that_sent_it_ends(site):
-    site.evaluate("checkout(lambda: echo.delay().get(), is_rolled_back=False)")
+    code = "got = []; checkout(lambda: got.append(echo.delay(1).get()), is_rolled_back=False); got"
+    assert site.evaluate(code) == [1]
 
 
 def test_a_task_runs_although_its_transaction_is_rolled_back(site):
@@ -68,6 +69,16 @@ def test_with_the_option_only_a_committed_task_runs(atomic_site):
     atomic_site.evaluate(SEND, id=discarded, is_rolled_back=True)
     atomic_site.evaluate(SEND, id=committed, is_rolled_back=False)
     assert (atomic_site.result(committed), atomic_site.notes("task_received", discarded)) == (1, [])
+
+
+@sqlite_only
+async def test_the_option_works_without_our_django_app(new_site):
+    environment = DJANGO["environment"] | {"WITHOUT_APP": "1"}
+    site = new_site(code=CODE, environment=environment, broker_transport_options={"atomic": True})
+    site.evaluate(SEND, id="discarded", is_rolled_back=True)
+    site.evaluate(SEND, id="committed", is_rolled_back=False)
+    async with site.client() as client:
+        assert [run.labels["celery-id"] async for run in client.runs()] == ["committed"]
 
 
 @bridge_only

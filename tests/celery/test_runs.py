@@ -106,14 +106,15 @@ async def test_a_cancel_reaches_the_result_and_the_signal(site, has_begun):
 
 
 @bridge_only
-async def test_a_cancelled_task_runs_when_a_person_retries_it(site):
+async def test_a_cancelled_task_runs_when_a_person_retries_it_and_confirms(site):
     id = site.hold()
     async with site.client() as client:
         await (run := await run_of(client, id, ended=False)).cancel()
         site.noted("task_revoked", id)
         site.release(id)
         again = await run.retry()
-        assert (await again.wait(PATIENCE_S), again.requests) == ("completed", [])
+        assert await again.attend(lambda request: request.respond("retry")) == "completed"
+    assert site.result(id) == "released"
 
 
 @bridge_only

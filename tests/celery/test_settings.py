@@ -50,6 +50,7 @@ def test_a_setting_is_refused(site, change, named):
     [
         ("conf.broker_url = 'memory://'", "broker_url"),
         ("conf.broker_transport_options = {'visibility_timeout': 1}", "visibility_timeout"),
+        ("conf.broker_transport_options = {'atomic': True}", "without Django"),
         ("conf.worker_send_task_events = True", "worker_send_task_events"),
         ("conf.task_default_priority = 5", "task_default_priority"),
         ("conf.task_queues = [Queue('short', message_ttl=5)]", "'short'"),
@@ -93,7 +94,6 @@ def test_celerys_own_worker_says_what_to_run(site):
         ("app.connection().SimpleQueue('raw').put('text')", "other than tasks"),
         ("echo.apply_async(exchange='nowhere', routing_key='x')", "no queue is bound"),
         ("echo.apply_async(headers={'celery_beat_task': True})", "'celery beat'"),
-        ("echo.apply_async(connection=app.connection(transport_options={'atomic': True}))", "INSTALLED_APPS"),
     ],
 )
 def test_a_call_raises(site, call, named):

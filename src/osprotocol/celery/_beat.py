@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from copy import copy
@@ -16,7 +15,7 @@ from celery.beat import Scheduler
 import osprotocol
 from osprotocol import Client, Task, current_step
 from osprotocol.celery._messages import KEY, OWN_QUEUE, name_for
-from osprotocol.celery._settings import has_own_scheduler
+from osprotocol.celery._settings import django_apps, has_own_scheduler
 from osprotocol.errors import ScheduleNotFoundError
 
 T = TypeVar("T")
@@ -97,12 +96,17 @@ class Beat:
     async def delete_removed(self, client: Client) -> None:
         """Delete the schedules of entries that no running worker has."""
         stored = [one for one in await client.schedules() if one.name.startswith(self._prefix) and one.info.is_declared]
-        known = {name for one in await client.workers() if one.status == "alive" for name in one.workflows}
+        known = await served_workflows(client) if stored else ()  # second: a new worker is known before its schedules
         for schedule in stored:
             if known and schedule.name not in known:
                 await client.cancel_many(workflow=schedule.name, status="pending", reason="removed from beat_schedule")
                 with suppress(ScheduleNotFoundError):
                     await schedule.delete()
+
+
+async def served_workflows(client: Client) -> set[str]:
+    """Return the names that the running workers have."""
+    return {name for one in await client.workers() if one.status == "alive" for name in one.workflows}
 
 
 async def _in_thread(function: Callable[[], T]) -> T:
@@ -119,5 +123,7 @@ async def _in_thread(function: Callable[[], T]) -> T:
 
 def close_connections() -> None:
     """Close Django's connections of this thread."""
-    if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
-        sys.modules["django.db"].connections.close_all()
+    if django_apps() is not None:
+        from django.db import connections
+
+        connections.close_all()

@@ -18,7 +18,7 @@ from celery.worker.state import REVOKE_EXPIRES
 
 import osprotocol
 from osprotocol import Client, RunSnapshot
-from osprotocol.celery._beat import Beat, close_connections
+from osprotocol.celery._beat import Beat, close_connections, served_workflows
 from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
 from osprotocol.celery._process import CeleryProcess
 from osprotocol.celery._requirements import WORKER_INTERNALS, check_celery
@@ -30,6 +30,7 @@ _log = logging.getLogger("osprotocol")
 _POLL_S = 0.5
 _OVERLAP = timedelta(seconds=30)
 """Covers commits that are out of order, and clocks that differ."""
+_UNFINISHED = ("pending", "in-progress", "awaiting")
 _CANCELS_KEPT = timedelta(days=7)
 
 
@@ -178,11 +179,10 @@ class Bridge:
     async def _tidy(self, client: Client) -> float:
         """Take the tasks that no worker knows, so that Celery fails them. Return when to look again."""
         began = time.monotonic()
-        waiting = {one.workflow for one in (await client.statistics()).workflows if one.runs.get("pending")}
-        for name in waiting - {
-            name for one in await client.workers() if one.status == "alive" for name in one.workflows
-        }:
-            runs = (await client.runs(workflow=name, status="pending")).items
+        counts = (await client.statistics()).workflows
+        waiting = {one.workflow for one in counts if any(map(one.runs.get, _UNFINISHED))}
+        for name in waiting - await served_workflows(client) - self._tasks.names:
+            runs = (await client.runs(workflow=name, status=_UNFINISHED)).items
             if any(ID in run.labels and run.queue in self.queues for run in runs):
                 self._tasks.define(name)
         await self._beat.delete_removed(client)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterator
 from typing import Any
 
@@ -38,6 +39,12 @@ _SILENT_SIGNALS = ("beat_init", "beat_embedded_init", "heartbeat_sent")
 def uses_bridge(app: Any) -> bool:
     """Return whether an application has chosen our transport, or a subclass of it."""
     return bool(app.conf.broker_transport) and get_transport_cls(app.conf.broker_transport).driver_type == "osprotocol"
+
+
+def django_apps() -> Any:
+    """Return Django's registry of apps, or None if Django is not set up."""
+    apps = getattr(sys.modules.get("django.apps"), "apps", None)
+    return apps if apps is not None and apps.apps_ready else None
 
 
 def has_own_scheduler(app: Any) -> bool:
@@ -88,6 +95,8 @@ def warnings_of(app: Any) -> Iterator[str]:
     for queue in app.amqp.queues.values():
         if queue.queue_arguments or queue.message_ttl or queue.max_length or queue.max_priority:
             yield f"the arguments of {queue.name!r} in task_queues have no effect: there is no broker"
+    if conf.broker_transport_options.get("atomic") and django_apps() is None:
+        yield "'atomic' in broker_transport_options has no effect without Django"
     if has_own_scheduler(app):
         yield f"beat_scheduler is {conf.beat_scheduler}, so workers send no periodic tasks: keep 'celery beat' running"
     for step in map(symbol_by_name, (*app.steps["worker"], *app.steps["consumer"])):

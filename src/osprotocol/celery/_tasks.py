@@ -65,6 +65,11 @@ class Tasks:
     def __init__(self, celery: CeleryProcess, queue: str, catch_up: Callable[[], Awaitable[Client]]) -> None:
         self._celery, self._queue, self._catch_up = celery, queue, catch_up
 
+    @property
+    def names(self) -> set[str]:
+        """Those that are defined."""
+        return set(_deliveries)
+
     def define(self, name: str, acks_late: bool = True, per_second: float = 0) -> None:
         """Define one."""
         throttle = Throttle(per_second, time.time()) if per_second else None

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import logging
-import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
-from functools import cache
+from functools import cache, partial
 from typing import Any, ClassVar, NoReturn
 
 from celery import current_app, current_task
@@ -19,10 +18,10 @@ from kombu import serialization
 from kombu.transport import virtual
 from kombu.utils import json
 
-from osprotocol import blocking
+from osprotocol import Workflow, blocking
 from osprotocol.celery import _control
 from osprotocol.celery._messages import ID, KEY, RETRY, label_for, name_for, readable, remote
-from osprotocol.celery._settings import has_own_scheduler, uses_bridge
+from osprotocol.celery._settings import django_apps, has_own_scheduler, uses_bridge
 from osprotocol.errors import IdempotencyConflictError, StoreError
 
 Message = dict[str, Any]
@@ -57,25 +56,27 @@ class Channel(virtual.Channel):
             key=f"{key}/{name_for(queue)}", queue=name_for(queue), start_at=_instant(headers.get("eta")), labels=labels
         )
         shown = [_shown(headers, sender, part) for part in ("args", "kwargs")]
-        is_atomic = self._is_atomic() and not _continues(headers, sender)
+        store = partial(self._store, workflow, *shown, json.dumps(message))
+        apps = django_apps() if self.connection.client.transport_options.get("atomic") else None
+        if apps is None or _continues(headers, sender):
+            store()
+        elif apps.is_installed("osprotocol.django"):
+            store(is_atomic=True)
+        else:
+            _on_commit(store)
+
+    def _store(self, workflow: Workflow[..., Any], *arguments: str, is_atomic: bool = False) -> None:
         while True:
             try:
                 with suppress(IdempotencyConflictError):  # it was committed; only its delivery tag or its ID is new
-                    blocking(detached=not is_atomic).start(workflow, *shown, json.dumps(message))
+                    blocking(detached=not is_atomic).start(workflow, *arguments)
                 return
             except StoreError as error:
                 if is_atomic or not self.is_in_worker:
                     raise
                 # Otherwise Celery would fail a task that has had its effect, and drop its retry or its chain.
-                _log.warning("cannot send %s yet: %s", headers["task"], error)
+                _log.warning("cannot send %s yet: %s", workflow.name, error)
                 time.sleep(_RECONNECT_S)
-
-    def _is_atomic(self) -> bool:
-        if not self.connection.client.transport_options.get("atomic"):
-            return False
-        if "django.apps" not in sys.modules or not sys.modules["django.apps"].apps.is_installed("osprotocol.django"):
-            raise ImproperlyConfigured("the transport option 'atomic' needs 'osprotocol.django' in INSTALLED_APPS")
-        return True
 
     def basic_publish(self, message: Message, exchange: str, routing_key: str, **options: Any) -> None:
         name = message["headers"].get("task")
@@ -169,6 +170,16 @@ def _app_of(name: str | None) -> Any:
     if len(apps) == 1:
         return apps[0]
     return max(apps, key=lambda app: (name in app.tasks, app == current_app), default=current_app)
+
+
+def _on_commit(store: Callable[[], None]) -> None:
+    """Call a function after Django's current transaction on the default database, or now if there is none."""
+    from django.db import connection
+
+    if connection.in_atomic_block:
+        connection.on_commit(store)
+    else:
+        store()  # `on_commit` would connect, which Django rejects on an event loop
 
 
 def _continues(headers: Message, sender: Any) -> bool:
