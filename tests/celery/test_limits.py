@@ -101,3 +101,16 @@ def test_a_task_that_asks_for_it_runs_again_after_its_child_died(site, deaths, t
     id = deaths[task]
     assert (site.result(id), site.tries(id), site.notes("task_failure", id)) == ("survived", 2, [])
     site.until(lambda: len(site.notes("on_retry", id)) == retries)
+
+
+@pytest.mark.parametrize("broker", ["reference", "sqlite", "postgres"])
+@pytest.mark.long
+def test_the_next_worker_has_a_rate_limit_of_its_own(new_site):
+    site = new_site()
+    worker = site.start()
+    site.call("hourly")
+    id = site.send("hourly")
+    site.call("echo")
+    worker.stop()
+    site.start()
+    site.result(id)
