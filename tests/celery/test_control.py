@@ -1,7 +1,6 @@
 """Revoking tasks, and health checks."""
 
 import os
-import re
 import signal
 
 from tests.celery.conftest import bridge_only
@@ -9,11 +8,9 @@ from tests.celery.site import PATIENCE_S
 
 
 def revoke(site, id, **options):
-    """Revoke, and wait until the worker has heard of it."""
+    """Celery's worker handles commands in order, so it knows of the revocation once it answers a ping."""
     site.evaluate("app.control.revoke(id, **options)", id=id, options=options)
-    if not options:
-        line = re.compile(f"flagged as revoked: .*{id if isinstance(id, str) else id[0]}")
-        site.until(lambda: line.search(site.worker.log), line.pattern)
+    assert site.ping()
 
 
 def assert_discarded(site, id):
@@ -83,6 +80,7 @@ def test_a_task_is_terminated_by_its_stamp(site):
 
 def test_a_running_task_finishes_despite_a_revoke(site):
     revoke(site, id := site.hold())
+    site.logged(f"flagged as revoked: {id}")
     site.release()
     site.noted("on_success", id)
 
@@ -90,6 +88,7 @@ def test_a_running_task_finishes_despite_a_revoke(site):
 def test_a_finished_task_keeps_its_result_despite_a_revoke(site):
     site.result(id := site.send("echo", 1))
     revoke(site, id)
+    site.logged(f"flagged as revoked: {id}")
     assert site.result(id) == 1
 
 
@@ -111,7 +110,11 @@ def test_terminate_sends_sigterm_by_default(site):
 
 def test_terminate_with_sigusr1_lets_the_task_clean_up(site):
     revoke(site, id := site.hold("hold_tidily"), terminate=True, signal="SIGUSR1")
-    site.noted("on_success", id)
+    survivor = site.noted("on_success", id).pid
+    # Celery would report a later death of that process as a revocation, so other tests must not get it.
+    held = {site.noted("holding", id).pid: id for id in (site.hold(), site.hold())}
+    revoke(site, held[survivor], terminate=True, signal="SIGKILL")
+    site.until(lambda: not is_alive(survivor))
 
 
 @bridge_only
