@@ -20,6 +20,7 @@ import osprotocol
 from osprotocol import Client, RunSnapshot
 from osprotocol.celery._beat import Beat, close_connections, served_workflows
 from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
+from osprotocol.celery._prefetch import Prefetch
 from osprotocol.celery._process import CeleryProcess
 from osprotocol.celery._requirements import WORKER_INTERNALS, check_celery
 from osprotocol.celery._settings import errors_of, warnings_of
@@ -116,6 +117,7 @@ class Bridge:
         """Wait for Celery's worker, and define its tasks. Call it before the client connects."""
         ready = await self.celery.wait_until_ready()
         self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), OWN_QUEUE]
+        self._can_prefetch = ready.can_prefetch
         self._jobs: list[asyncio.Task[None]] = []
         self._client: asyncio.Future[Client] = asyncio.Future()
         self._revocations = Feed(
@@ -140,8 +142,10 @@ class Bridge:
 
         self._announce = announce
 
-    def follow(self, client: Client) -> None:
-        """Watch the database for what concerns Celery, until `aclose`."""
+    def follow(self, client: Client, resize: Callable[[int], None]) -> None:
+        """Watch the database for what concerns Celery, until `aclose`. `resize` sets the number of threads."""
+        if self._can_prefetch:
+            self._tasks.prefetch = Prefetch(self.pool_size, resize)
         self.celery.tell("announce_ready")
         self._client.set_result(client)
         cancels = Feed(self._on_cancel, "ended_after", _CANCELS_KEPT, status="cancelled")

@@ -14,11 +14,13 @@ import threading
 from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
+from math import inf
 from multiprocessing.connection import Connection
 from typing import Any, NoReturn
 
 from billiard.einfo import ExceptionInfo, ExceptionWithTraceback
 from celery import platforms, signals, states
+from celery.concurrency import prefork
 from celery.exceptions import Ignore, NotRegistered, Retry, Terminated
 from celery.utils.serialization import get_pickled_exception
 from celery.utils.time import rate
@@ -29,8 +31,10 @@ from kombu.utils.encoding import safe_repr
 from kombu.utils.json import loads
 
 from osprotocol import OSProtocolError, blocking, connect
-from osprotocol.celery._messages import KEY, OWN_QUEUE, REQUEUED, REVOKE, readable, remote
+from osprotocol.celery._messages import BUSY, KEY, OWN_QUEUE, REQUEUED, REVOKE, readable, remote
 from osprotocol.celery._transport import Channel
+
+_PATIENCE_S = 0.2
 
 
 class Consumer:
@@ -42,6 +46,8 @@ class Consumer:
         self._lock = threading.Lock()  # a pool of threads reports from each
         self._requests: dict[int, Any] = {}
         """The deliveries without an outcome; None until Celery has accepted the message."""
+        self._queued: dict[int, tuple[str, bool]] = {}
+        """The prefetched ones, which Celery has not seen."""
         self._requeued: set[int] = set()
         signals.celeryd_init.connect(self._on_init, weak=False)
 
@@ -65,7 +71,9 @@ class Consumer:
             name: (bool(task.acks_late), 0 if sender.disable_rate_limits else rate(task.rate_limit))
             for name, task in app.tasks.items()
         }
-        self._write(sender.pool.limit, list(app.amqp.queues.consume_from), tasks)
+        is_prefork = isinstance(sender.pool, prefork.TaskPool)  # the others may keep this thread from giving tasks back
+        self._places = sender.pool.limit if is_prefork else inf
+        self._write(sender.pool.limit, list(app.amqp.queues.consume_from), tasks, is_prefork)
 
     def _on_signal(self, number: int, frame: object) -> None:
         """Keep working until the command says stop, so that time limits and revocations apply during a shutdown."""
@@ -84,8 +92,20 @@ class Consumer:
         self._announce_ready(self._celery)
 
     def deliver(self, number: int, text: str, is_redelivered: bool) -> None:
-        """Execute a task."""
-        self._process(number, text, is_redelivered, self._handle)
+        """Execute a task, or give it back if the pool stays busy."""
+        self._queued[number] = text, is_redelivered
+        self._fill_pool()
+        if number in self._queued:
+            self._celery.hub.call_later(_PATIENCE_S, self._give_back, number)
+
+    def _fill_pool(self) -> None:
+        while self._queued and len(self._requests) < self._places:
+            number = next(iter(self._queued))
+            self._process(number, *self._queued.pop(number), self._handle)
+
+    def _give_back(self, number: int) -> None:
+        if self._queued.pop(number, None):
+            self._write(number, {"state": BUSY})
 
     def announce_cancel(self, number: int, text: str) -> None:
         """Tell the result backend and the signals that the run of a task was cancelled."""
@@ -132,6 +152,7 @@ class Consumer:
 
     def abort(self, number: int) -> None:
         """Terminate a task whose run was cancelled or lost."""
+        self._give_back(number)
         if (request := self._requests.get(number)) is None:
             return
         if not request.time_start:
@@ -147,6 +168,8 @@ class Consumer:
 
     def announce_stop(self, signal_name: str) -> None:
         """Say that no more tasks will come."""
+        for number in list(self._queued):
+            self._give_back(number)
         signals.worker_shutting_down.send(sender=self._celery.hostname, sig=signal_name, how="Warm", exitcode=0)
 
     def stop(self) -> None:
@@ -214,6 +237,8 @@ class Consumer:
             self._requeued.discard(number)
             if self._requests.pop(number, False) is not False:
                 self._write(number, outcome)
+        if self._queued:
+            self._celery.hub.call_soon(self._fill_pool)
 
     def _write(self, *values: Any) -> None:
         self._pipe.send_bytes(json.dumps(values).encode())

@@ -22,7 +22,7 @@ OWN_QUEUE = "celery.bridge"
 REVOKE = "celery.revoke"
 FRESH_S = 0.05
 """A task begins only if its worker has read the revocations this recently."""
-REQUEUED, THROTTLED, SKIPPED = "REQUEUED", "THROTTLED", "SKIPPED"
+BUSY, REQUEUED, THROTTLED, SKIPPED = "BUSY", "REQUEUED", "THROTTLED", "SKIPPED"
 """The outcomes of a delivery, besides the states of Celery, after which the message is delivered again."""
 _NAME_CHARACTERS = 128
 

@@ -32,6 +32,7 @@ class Ready(NamedTuple):
     pool_size: int
     queues: list[str]
     tasks: dict[str, tuple[bool, float]]
+    can_prefetch: bool
 
 
 class CeleryProcess:

@@ -15,7 +15,7 @@ from kombu.utils.url import maybe_sanitize_url
 
 _NO_BROKER = "there is no broker; OSP_URL chooses the database"
 _NO_EVENTS = "no events are sent; use the console in place of Flower"
-_NO_PREFETCH = "a worker takes a task when it has room for it"
+_NO_PREFETCH = "a worker prefetches only in a burst of very quick tasks"
 _NO_PRIORITY = "give urgent tasks their own queue"
 _WITHOUT_EFFECT = {
     **{

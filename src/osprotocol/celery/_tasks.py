@@ -15,7 +15,8 @@ from celery.exceptions import reraise
 
 import osprotocol
 from osprotocol import Client, Context, current_step
-from osprotocol.celery._messages import REQUEUED, SKIPPED, THROTTLED, Hidden
+from osprotocol.celery._messages import BUSY, REQUEUED, SKIPPED, THROTTLED, Hidden
+from osprotocol.celery._prefetch import Prefetch
 from osprotocol.celery._process import CeleryProcess, Outcome
 from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
 
@@ -64,6 +65,7 @@ class Tasks:
 
     def __init__(self, celery: CeleryProcess, queue: str, catch_up: Callable[[], Awaitable[Client]]) -> None:
         self._celery, self._queue, self._catch_up = celery, queue, catch_up
+        self.prefetch: Prefetch | None = None
 
     @property
     def names(self) -> set[str]:
@@ -88,6 +90,8 @@ class Tasks:
         else:
             is_redelivered = last.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
             outcome = await self._celery.ask("deliver", message, is_redelivered)
+        if self.prefetch is not None:
+            self.prefetch.count(has_begun=outcome["state"] != BUSY)
         if outcome["state"] == states.REVOKED:
             with suppress(InvalidTransitionError, EngineError):  # its result then says that it was revoked
                 await (await client.get(run_id)).cancel(outcome["text"], by=BY_CELERY)
@@ -140,7 +144,7 @@ def _until_settled(run_step: Callable[..., Any]) -> Callable[..., Any]:
                 outcome = {"state": SKIPPED, "value": outcome}  # a person's answer
             elif outcome["state"] in (REQUEUED, THROTTLED):
                 await ctx.sleep(outcome.get("seconds", min(number * _REQUEUE_S, 60)))
-            elif outcome["run"] == ctx.id:  # otherwise a person has retried that run
+            elif outcome["state"] != BUSY and outcome["run"] == ctx.id:  # not that of a run which this one retries
                 break
             outcome = await run_step(ctx, *args, **kwargs | {"after": outcome | {"number": number}})
         if outcome["state"] == states.FAILURE:

@@ -120,7 +120,7 @@ async def worker(
                 if probes is not None:
                     probes.watch(embedded_engine_of(client))
                 if bridge is not None:
-                    bridge.follow(client)
+                    bridge.follow(client, embedded_engine_of(client).worker.threads.slots.resize)
                 _announce(session, served, None if probes is None else probes.url, celery)
                 await interrupts.wait_for_stop(quiet=session.json)
                 if bridge is not None and interrupts.received is not None:

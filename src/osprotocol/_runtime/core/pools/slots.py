@@ -20,6 +20,7 @@ class Slots:
 
     def __init__(self, size: int) -> None:
         self.size = self.free = size
+        self._surplus = 0
         self.on_wait: Callable[[], None] = lambda: None
         self.on_step_end: Callable[[Claim, int], None] | None = None
         self._waiting: dict[Scheduler, deque[Wait]] = {}
@@ -58,8 +59,18 @@ class Slots:
                 self._granted.remove(wait)
                 self.release()
 
+    def resize(self, size: int) -> None:
+        """Change the number of slots. Those that are taken go once they are released."""
+        for _ in range(self.size, size):
+            self.release()
+        self._surplus += sum(not self.take() for _ in range(size, self.size))
+        self.size = size
+
     def release(self) -> None:
         """Free a slot, or pass it to the run whose turn it is."""
+        if self._surplus:
+            self._surplus -= 1
+            return
         while self._waiting:
             scheduler = next(iter(self._waiting))
             waits = self._waiting.pop(scheduler)
