@@ -245,8 +245,10 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 raise Unwind from None
             failures += 1
             if isinstance(error, RetryLater):
-                error._is_last = definition.options.retry is None or failures > definition.options.retry.attempts
+                error._is_last = False  # for the traceback, as in a step process; the object may be raised repeatedly
             trace = traceback_of(error)
+            if isinstance(error, RetryLater):
+                error._is_last = definition.options.retry is None or failures > definition.options.retry.attempts
             if await _tries_again(call, error, failures, trace):
                 continue
             info = {**record_of_failure(call, error, failures), "traceback": trace}
