@@ -30,7 +30,8 @@ from celery.worker.request import Request
 from kombu.utils.encoding import safe_repr
 from kombu.utils.json import loads
 
-from osprotocol import OSProtocolError, blocking, connect
+import osprotocol
+from osprotocol import OSProtocolError, blocking
 from osprotocol.celery._messages import BUSY, KEY, OWN_QUEUE, REQUEUED, REVOKE, readable, remote
 from osprotocol.celery._transport import Channel
 
@@ -248,7 +249,7 @@ def _warm_up() -> None:
     """Import what a send needs before the pool forks. It would take a second of each process's first time limit."""
 
     async def connect_once() -> None:
-        async with connect(worker=False):
+        async with osprotocol.connect(worker=False):
             blocking(detached=True).create_run(remote(REVOKE, None).with_options(queue=OWN_QUEUE), "", "", "")
 
     # `asyncio.run` would leave tasks without a default loop. The command reports a database that it cannot open.
