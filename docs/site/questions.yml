@@ -1,0 +1,31 @@
+# What newcomers ask, and the keywords that they type.
+- {question: How do I run an urgent task before the others?, keywords: priority}
+- {question: How do I avoid starting the same job twice?, keywords: duplicates}
+- {question: How do I act only on the last of many changes?, keywords: debounce}
+- {question: How do I unit test a workflow?, keywords: unit test}
+- {question: Why is my task not running?, keywords: task not running}
+- {question: How do I run something every night?, keywords: cron}
+- {question: How do I retry with longer and longer delays?, keywords: exponential backoff}
+- {question: How do I cancel a task?, keywords: cancel task}
+- {question: How do I get the result of a task?, keywords: task result}
+- {question: How do I run a task in an hour?, keywords: delay task}
+- {question: How do I stay below an API's rate limit?, keywords: rate limit}
+- {question: How do I use PostgreSQL?, keywords: postgres}
+- {question: How do I show a progress bar?, keywords: progress}
+- {question: How do I delete old runs?, keywords: delete old runs}
+- {question: How do I deploy with Docker?, keywords: docker}
+- {question: How do I run steps in parallel?, keywords: parallel}
+- {question: How do I stop a step that takes too long?, keywords: timeout}
+- {question: How do I send some tasks to certain workers?, keywords: route queue}
+- {question: How do I undo earlier steps after a failure?, keywords: saga}
+- {question: How do I wait for three days?, keywords: sleep}
+- {question: How do I send data to a running workflow?, keywords: signal}
+- {question: How do I call one workflow from another?, keywords: child workflow}
+- {question: How do I replace a step in a test?, keywords: mock step}
+- {question: How do I start a task only if my transaction commits?, keywords: on commit}
+- {question: How do I require two people to agree?, keywords: multiple approvers}
+- {question: How do I change a workflow that has unfinished runs?, keywords: versioning}
+- {question: How do I stop a worker without interrupting its tasks?, keywords: graceful shutdown}
+- {question: Where do tasks go after their last retry?, keywords: dead letter}
+- {question: How do I show a model's answer as it is written?, keywords: stream tokens}
+- {question: How do I report errors to Sentry?, keywords: sentry}
