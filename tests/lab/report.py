@@ -13,6 +13,7 @@ from typing import Any
 
 import apsw
 
+from osprotocol import __version__
 from tests.lab.harness import Failure, Harness, Share, Tally
 
 _ROOT = Path(__file__).resolve().parent.parent.parent
@@ -95,6 +96,7 @@ def _facts(seconds: float, scale: float) -> dict[str, Any]:
         ["git", "describe", "--always", "--dirty"], cwd=_ROOT, capture_output=True, text=True, check=False
     ).stdout.strip()
     return {
+        "version": __version__,
         "commit": commit,
         "date": datetime.now(UTC).strftime("%Y-%m-%d"),
         "minutes": round(seconds / 60, 1),
