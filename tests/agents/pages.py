@@ -7,7 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.docs.test_blocks import ROOT, RUNNER, Block, blocks_of, check_output
+from tests.agents.suite import Call, Prompt, call
+from tests.docs.test_blocks import ROOT, Block, blocks_of, check_output
 from tests.patience import PATIENCE_S
 
 WITH_TESTS = {"PYTHONPATH": os.pathsep.join((str(ROOT), os.environ.get("PYTHONPATH", "")))}
@@ -15,24 +16,36 @@ WITH_TESTS = {"PYTHONPATH": os.pathsep.join((str(ROOT), os.environ.get("PYTHONPA
 
 
 def blocks_in(page: str) -> list[Block]:
-    """The blocks of a page below `docs/agents`, without those that another one continues."""
-    found = [block for block in blocks_of(ROOT / "docs" / "agents" / page) if block.language == "python"]
-    return [one for one in found if not any(other.code.startswith(one.code + "\n") for other in found)]
+    """The complete Python examples of a page below `docs/agents`."""
+    blocks = blocks_of(ROOT / "docs" / "agents" / page)
+    return [block for block in blocks if block.language == "python" and not block.mark.startswith("not run")]
 
 
-def check_block(block: Block, folder: Path, first: str = "", **environment: str) -> None:
-    """A block runs in an empty folder, and prints what the page shows.
+def clerk(prompt: Prompt) -> Call | str:
+    """The model of the examples: it looks an order up, refunds one that never came, and reports the last result."""
+    if not prompt.tools:
+        return "How can I help?"
+    if not prompt.results:
+        return call("look_up", order=7)
+    if len(prompt.results) == 1 and "never came" in prompt.users[-1]:
+        return call("refund", order=7, amount=40)
+    return f"Done: {prompt.results[-1]}"
+
+
+def check_block(block: Block, folder: Path, **environment: str) -> None:
+    """A block runs as a file beside those that its page has shown, and prints what the page shows.
 
     Args:
         block: the block.
         folder: the folder.
-        first: what runs before it.
         **environment: variables for its process.
     """
+    for name, code in block.files.items():
+        (folder / name).write_text(code, encoding="utf-8")
     script = folder / "block.py"
-    script.write_text(f"{first}\n{block.code}", encoding="utf-8")
+    script.write_text(block.code, encoding="utf-8")
     done = subprocess.run(
-        [sys.executable, str(RUNNER), str(script)],
+        [sys.executable, str(script)],
         cwd=folder, env=os.environ | environment | WITH_TESTS,
         capture_output=True, text=True, check=False, timeout=PATIENCE_S,
     )  # fmt: skip

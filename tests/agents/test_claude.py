@@ -219,5 +219,6 @@ async def test_file_checkpoints_stay_on_the_machine():
 @pytest.mark.parametrize("block", blocks_in("claude.md"), ids=str)
 def test_a_block_of_the_page_prints_what_is_shown(block: Page, tmp_path: Path) -> None:
     """The page about Claude is right, with a scripted model."""
-    with Provider(in_turn(call("Bash", command="rm -f *.log"), "Done.")) as api:
+    first = call("Bash", command="rm -f *.log") if "clean_up" in block.code else "Time for tea."
+    with Provider(in_turn(first, "Done.")) as api:
         check_block(block, tmp_path, **program.options(api.url).env)

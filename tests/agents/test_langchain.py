@@ -39,8 +39,7 @@ from osprotocol.agents.policy import Allow, Ask, Deny, Policy
 from osprotocol.errors import InvalidAnswerError, RunFailedError, WorkflowDefinitionError
 from tests.agents import killing
 from tests.agents.langchain_model import Script, Scripted, Streaming, calls
-from tests.agents.pages import blocks_in, check_block
-from tests.agents.suite import call, in_turn
+from tests.agents.pages import blocks_in, check_block, clerk
 from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import rejection
 from tests.docs.test_blocks import Block
@@ -581,10 +580,5 @@ async def test_a_person_decides_about_a_payment_that_was_interrupted() -> None:
 @pytest.mark.parametrize("block", blocks_in("langchain.md"), ids=str)
 def test_a_block_of_the_page_prints_what_is_shown(block: Block, tmp_path: Path) -> None:
     """The page about LangChain is right, with a scripted provider."""
-    steps = in_turn(call("look_up", order=7), call("refund", order=7, amount=40))
-
-    def script(prompt: Any) -> Any:
-        return steps(prompt) if prompt.turn < 2 else f"Done: {prompt.results[-1]}"
-
-    with Provider(script) as provider:
+    with Provider(clerk) as provider:
         check_block(block, tmp_path, MODEL="openai:gpt-4o", **provider.environment)
