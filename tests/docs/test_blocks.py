@@ -3,7 +3,6 @@
 The marks are HTML comments on the line above a block; CONTRIBUTING.md explains them.
 """
 
-import ast
 import os
 import re
 import shutil
@@ -18,12 +17,12 @@ import pytest
 from tests.patience import PATIENCE_S
 
 ROOT = Path(__file__).resolve().parents[2]
-RUNNER = Path(__file__).with_name("run_block.py")
+CELL_RUNNER = Path(__file__).with_name("run_cell.py")
 DOCUMENTS = [*sorted(ROOT.glob("[A-Z]*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 FENCE = re.compile(
     r"(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$", re.MULTILINE | re.DOTALL
 )
-MARKS = re.compile(r"continues|not run: .+|prints|run|file: [\w.]+|terminal [12]|generated: .+")
+MARKS = re.compile(r"continues|not run: .+|prints|run|fails|file: [\w.]+|terminal [12]|generated: .+")
 # What a block finds below `src`: a part, since one of them takes its time over every file.
 SOURCES = "src/osprotocol/_runtime"
 
@@ -73,7 +72,11 @@ def all_blocks() -> Iterator[Block]:
 
 FRAMEWORKS = tuple(f"docs/agents/{name}.md" for name in ("claude", "langchain", "langgraph", "openai", "pydantic-ai"))
 """Pages whose blocks need what only `make test-agents` installs: tests/agents runs them."""
-PYTHON = [block for block in all_blocks() if block.language == "python" and block.document not in FRAMEWORKS]
+NOTEBOOKS = "docs/notebooks.md"
+"""The only page whose blocks are cells, with `await` at the top level."""
+TUTORIAL = "docs/tutorial.md"
+"""Its blocks depend on each other: tests/browser/test_tutorial.py runs them in order."""
+PYTHON = [one for one in all_blocks() if one.language == "python" and one.document not in (*FRAMEWORKS, TUTORIAL)]
 README = [block for block in PYTHON if block.document == "README.md"]
 SHELL = [block for block in all_blocks() if block.language == "sh" and block.mark == "run"]
 
@@ -95,11 +98,19 @@ def test_the_readme_shows_a_whole_workflow_in_its_first_25_lines() -> None:
 )
 @pytest.mark.slow
 def test_a_python_block_runs_and_prints_what_is_shown(block: Block, tmp_path: Path) -> None:
-    """A block runs in an empty folder without an error, and its output is what the document shows."""
-    script = tmp_path / "block.py"
+    """A block runs as a file beside those that its page has shown: with pytest if it has tests, else with Python."""
+    script = tmp_path / (block.mark.removeprefix("file: ") if block.mark.startswith("file: ") else "block.py")
     for name, code in {**block.files, script.name: block.code}.items():
         (tmp_path / name).write_text(code, encoding="utf-8")
-    check_output(output_of_python(str(RUNNER), str(script), folder=tmp_path), block)
+    check_output(output_of_python(*runner_of(block), script.name, folder=tmp_path), block)
+
+
+def runner_of(block: Block) -> list[str]:
+    if block.document == NOTEBOOKS:
+        return [str(CELL_RUNNER)]
+    if re.search(r"^(async )?def test_", block.code, re.MULTILINE):
+        return ["-m", "pytest", "-o", "anyio_mode=auto", "-p", "no:schemathesis", "-p", "no:langsmith_plugin"]
+    return []
 
 
 def output_of_python(*arguments: str, folder: Path) -> str:
@@ -111,11 +122,10 @@ def output_of_python(*arguments: str, folder: Path) -> str:
     return done.stdout
 
 
-@pytest.mark.parametrize("block", [block for block in PYTHON if block.mark.startswith("not run")] or [None], ids=str)
-def test_a_python_block_that_cannot_run_is_at_least_python(block: Block | None) -> None:
-    """A block that is marked as not to be run has no syntax error."""
-    if block is not None:
-        compile(block.code, str(block), "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
+def test_no_python_block_is_a_syntax_error_as_a_file() -> None:
+    for block in all_blocks():
+        if block.language == "python" and block.document != NOTEBOOKS:
+            compile(block.code, str(block), "exec", dont_inherit=True)
 
 
 @pytest.mark.parametrize("block", SHELL, ids=str)
@@ -129,7 +139,7 @@ def test_a_shell_block_works_when_pasted(block: Block, tmp_path: Path) -> None:
     for name, code in block.files.items():
         (tmp_path / name).write_text(code, encoding="utf-8")
     done = subprocess.run(
-        ["bash", "-c", block.code],
+        ["bash", "-e", "-c", block.code],
         cwd=tmp_path, capture_output=True, text=True, check=False, timeout=PATIENCE_S, stdin=subprocess.DEVNULL,
         env={**os.environ, "PATH": f"{binaries}:{os.environ['PATH']}"},
     )  # fmt: skip

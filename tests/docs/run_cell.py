@@ -1,4 +1,4 @@
-"""Runs one block of the documents as a user would: as a script, `await` at the top level allowed."""
+"""Runs a block of the documents as a notebook runs a cell: with `await` at the top level."""
 
 import ast
 import asyncio
