@@ -23,22 +23,22 @@ from osprotocol._runtime.core.phases import TRANSITIONS, Trigger  # noqa: E402
 from osprotocol.errors import OSProtocolError  # noqa: E402
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus  # noqa: E402
 from tests.lab import guarantees  # noqa: E402
-from tests.lifecycle.situations import COMMANDS, ENGINE, PEOPLE, SITUATIONS, outcome  # noqa: E402
+from tests.lifecycle.situations import COMMANDS, SITUATIONS, outcome  # noqa: E402
 from tests.protocol.error_samples import SAMPLES  # noqa: E402
 
 _PART = re.compile(r"(<!-- generated: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
-_SHOWN = (
-    "claim",
-    "open request",
-    "become idle",
-    "park",
-    "complete",
-    "fail",
-    "timer",
-    "worker died",
-    "child ended",
-    "child waits",
+_SITUATIONS = (
+    "pending",
+    "executing",
+    "sleeping",
+    "waiting to retry",
+    "waiting for an approval",
+    "waiting for an approval, paused",
+    "waiting for an input",
+    "cancelling",
+    "completed",
 )
+_ACTIONS = ("pause", "resume", "cancel", "approve", "respond", "retry now")
 
 
 def table(head: list[str], rows: list[list[str]]) -> str:
@@ -50,21 +50,15 @@ def table(head: list[str], rows: list[list[str]]) -> str:
 def _cell(situation: str, command: str) -> str:
     found = outcome(situation, command)
     if found.startswith("! "):
-        return f"`{found[2:]}`"
+        return "–"
     words = [word for word in found.split(", ") if word not in ("ready", "no event")]
     return ", ".join(words)
 
 
-def commands(names: list[str]) -> str:
-    """Every situation by these commands."""
-    head = ["situation", "status", *names]
-    return table(
-        head,
-        [
-            [situation, make().state.status.value, *(_cell(situation, name) for name in names)]
-            for situation, make in SITUATIONS.items()
-        ],
-    )
+def actions() -> str:
+    """What the common actions of people do in the common situations."""
+    rows = [[situation, *(_cell(situation, action) for action in _ACTIONS)] for situation in _SITUATIONS]
+    return table(["The run is", *_ACTIONS], rows)
 
 
 def diagram() -> str:
@@ -129,8 +123,7 @@ def engines() -> str:
 
 
 PARTS: dict[str, Callable[[], str]] = {
-    "people": lambda: commands(list(PEOPLE)),
-    "engine": lambda: commands([name for name in ENGINE if name in _SHOWN]),
+    "people": actions,
     "diagram": diagram,
     "phases": phases,
     "engines": engines,
