@@ -81,10 +81,16 @@ class People:
             self.told.started.append(run.id)
             self.runs.append(run)
             if self._chance.random() < _CANCELS:
-                with contextlib.suppress(RunError):
-                    await run.cancel("not wanted", by=self.name)
-                    self.told.cancelled.add(run.id)
+                await self.cancel(run)
         await self.answer()
+
+    async def cancel(self, run: Execution[list[str]]) -> None:
+        """Cancel a run, unless it has ended. The outcome stays in doubt if the engine raises."""
+        self.told.cancels_in_doubt.add(run.id)
+        with contextlib.suppress(RunError):
+            await run.cancel("not wanted", by=self.name)
+            self.told.cancelled.add(run.id)
+        self.told.cancels_in_doubt.remove(run.id)
 
     async def answer(self) -> None:
         """Say yes to every approval, and let every run that is held for its workers' deaths go on."""

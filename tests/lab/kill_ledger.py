@@ -21,12 +21,14 @@ class Told:
     Attributes:
         approved: the person by the run's id.
         cancelled: runs whose cancel was accepted.
+        cancels_in_doubt: runs whose cancel got no answer, so that it may have been committed.
         results: by run id.
     """
 
     started: list[str] = field(default_factory=list)
     approved: dict[str, str] = field(default_factory=dict)
     cancelled: set[str] = field(default_factory=set)
+    cancels_in_doubt: set[str] = field(default_factory=set)
     results: dict[str, object] = field(default_factory=dict)
 
 
@@ -168,7 +170,7 @@ def _against_callers(connection: apsw.Connection, told: Told) -> Iterator[str]:
         wanted = "cancelled" if run in told.cancelled else "completed"
         if run not in runs:
             yield f"the start of {run} was acknowledged, and there is no such run"
-        elif runs[run] != wanted:
+        elif runs[run] != wanted and not (runs[run] == "cancelled" and run in told.cancels_in_doubt):
             yield f"run {run} has to be {wanted}, and is {runs[run]}"
     for run, person in told.approved.items():
         if not connection.execute(_VOTED, (run, person)).get:

@@ -91,13 +91,16 @@ def cases_of(name: str, result: dict[str, Any], unit: str = "cases") -> str:
     return f"{cases:,} {unit}"
 
 
+def tested_commit() -> str:
+    """The commit of the checkout, followed by `-dirty` if a file differs from it."""
+    command = ["git", "describe", "--always", "--dirty", "--exclude=*"]
+    return subprocess.run(command, cwd=_ROOT, capture_output=True, text=True, check=False).stdout.strip()
+
+
 def _facts(seconds: float, scale: float) -> dict[str, Any]:
-    commit = subprocess.run(
-        ["git", "describe", "--always", "--dirty"], cwd=_ROOT, capture_output=True, text=True, check=False
-    ).stdout.strip()
     return {
         "version": __version__,
-        "commit": commit,
+        "commit": tested_commit(),
         "date": datetime.now(UTC).strftime("%Y-%m-%d"),
         "minutes": round(seconds / 60, 1),
         "scale": scale,

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.lab.kill_ledger import Books
+from osprotocol import connect
+from tests.lab.forked_kills import mixed
+from tests.lab.kill_ledger import Books, Told, contradictions
 
 _EFFECT = "effect run:1 11 aa 1 1 -"
 _SEEN = "committed run:1 11 aa"
@@ -55,3 +57,12 @@ def test_an_effect_on_a_result_that_was_lost_is_found() -> None:
     assert list(books.baseless_effects({"run:1": "aa"})) == []
     (sentence,) = books.baseless_effects({"run:1": "bb"})
     assert "no step's result" in sentence
+
+
+@pytest.mark.parametrize(("was_sent", "contradicts"), [(True, False), (False, True)])
+async def test_a_run_may_be_cancelled_without_an_answer_only_if_a_cancel_was_sent(tmp_path, was_sent, contradicts):
+    async with connect(tmp_path / "runs.db", worker=False) as client:
+        run = await client.create_run(mixed, [str(tmp_path / "ledger"), 1]).start()
+        await run.cancel()
+    told = Told(started=[run.id], cancels_in_doubt={run.id} if was_sent else set())
+    assert bool(contradictions(tmp_path / "runs.db", Books(), told)) == contradicts

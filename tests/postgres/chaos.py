@@ -22,10 +22,12 @@ from pathlib import Path
 
 import psycopg
 
-from osprotocol import Client, Request, connect
+from benchmarks.suite import page
+from osprotocol import Client, Request, __version__, connect
 from osprotocol.errors import EngineError
 from tests.lab.forked_kills import People
 from tests.lab.kill_ledger import Books, Told, contradictions
+from tests.lab.report import tested_commit
 from tests.postgres.cluster import Cluster, missing_packages
 from tests.postgres.server import free_port, wait_for_port
 from tests.processes.nursery import Nursery
@@ -38,6 +40,7 @@ _RUNS = 300
 _SLOWNESS = 20
 _VOTES_AT_ONCE = 3
 _CUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
+_PAGE = Path(__file__).resolve().parents[2] / "docs" / "guarantees.md"
 _log = logging.getLogger("chaos")
 
 
@@ -155,8 +158,8 @@ async def _token(client: Client, name: str) -> str:
     return secret
 
 
-async def torment(seconds: float, seed: int, folder: Path) -> list[str]:
-    """Do all that; gives what is wrong."""
+async def torment(seconds: float, seed: int, folder: Path) -> tuple[dict[str, int], list[str]]:
+    """Do all that; returns what happened, and what is wrong."""
     chance = random.Random(seed)
     with (
         contextlib.closing(Cluster(folder)) as cluster,
@@ -189,12 +192,13 @@ async def torment(seconds: float, seed: int, folder: Path) -> list[str]:
         return _judged(folder / "end.db", ledger, people, trouble)
 
 
-def _judged(path: Path, ledger: Ledger, people: Sequence[Person], trouble: Trouble) -> list[str]:
+def _judged(path: Path, ledger: Ledger, people: Sequence[Person], trouble: Trouble) -> tuple[dict[str, int], list[str]]:
     books, told, decided = Books(may_be_cut_off=True), Told(), Counter[str]()
     books.read(ledger.lines())
     for person in people:
         told.started += person.told.started
         told.cancelled |= person.told.cancelled
+        told.cancels_in_doubt |= person.told.cancels_in_doubt
         told.approved |= person.told.approved
         told.results |= person.told.results
         decided.update(person.told.approved.keys())
@@ -212,7 +216,14 @@ def _judged(path: Path, ledger: Ledger, people: Sequence[Person], trouble: Troub
     log = Path(f"{ledger.path}.log").read_text(encoding="utf-8")
     if "Traceback" in log:
         wrong.append(f"a process wrote a traceback:\n{log[log.index('Traceback') :][:3_000]}")
-    return wrong + contradictions(path, books, told)
+    return figures, wrong + contradictions(path, books, told)
+
+
+def _publish(figures: dict[str, int], failures: int, seconds: float, seed: int) -> None:
+    facts = f"with {__version__} at {tested_commit()} on {time.strftime('%Y-%m-%d', time.gmtime())}"
+    rows = "".join(f"| {what} | {count:,} |\n" for what, count in {**figures, "**failed checks**": failures}.items())
+    table = f"| What happened | Count |\n| --- | --: |\n{rows}"
+    page.replace(_PAGE, "chaos", f"One run of {seconds:g} s from seed {seed}, {facts}.\n\n{table}")
 
 
 def main() -> int:
@@ -221,7 +232,10 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=300, help="how long there is trouble")
     parser.add_argument("--seed", type=int, default=int(time.time()))
     parser.add_argument("--logs", type=Path, default=Path(".lab/chaos"), help="each run keeps its logs in there")
+    parser.add_argument("--write", action="store_true", help="publish the result in docs/guarantees.md, even a failure")
     chosen = parser.parse_args()
+    if chosen.write and tested_commit().endswith("-dirty"):
+        parser.error("--write publishes only results of committed code; commit your changes first")
     if missing := missing_packages():
         sys.exit(f"Debian packages are missing: apt-get install --no-install-recommends {' '.join(missing)}")
     folder = chosen.logs.resolve() / time.strftime("%Y%m%d-%H%M%S")
@@ -230,7 +244,9 @@ def main() -> int:
     _log.setLevel(logging.INFO)
     _log.info("seed %s", chosen.seed)
     print(f"seed {chosen.seed}, logs in {folder}", flush=True)
-    wrong = asyncio.run(torment(chosen.seconds, chosen.seed, folder))
+    figures, wrong = asyncio.run(torment(chosen.seconds, chosen.seed, folder))
+    if chosen.write:
+        _publish(figures, len(wrong), chosen.seconds, chosen.seed)
     verdict = "\n".join(wrong) or "ledger, people and database agree"
     _log.info(verdict)
     print(verdict)
