@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 from datetime import UTC, datetime
+from importlib.metadata import version
 from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
@@ -43,7 +44,8 @@ def main() -> int:
             section = PARTS[name].measure(plan)
         rounds = "One round" if plan.rounds == 1 else f"Medians of {plan.rounds} rounds"
         facts = (
-            f"{rounds}{' at the small sizes of `--quick`' if options.quick else ''}, at {commit} on {began:%Y-%m-%d}, "
+            f"{rounds}{' at the small sizes of `--quick`' if options.quick else ''}, "
+            f"with {version('osprotocol')} at {commit} on {began:%Y-%m-%d}, "
             f"in {(datetime.now(UTC) - began).total_seconds():.0f} s. {hardware}."
         )
         print(f"## {name}\n\n{facts}\n\n{section.text}\n", flush=True)

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from osprotocol import __version__
 from tests.lab import guarantees
 from tests.lab.guarantees import HARNESSES, published_runs
 from tests.lab.harness import Failure, Harness, Tally
@@ -22,7 +23,7 @@ def run(tmp_path: Path) -> Any:
     """What the lab writes for one harness with a failed case."""
     write_report(tmp_path, [Outcome(HARNESS, 4, 4, failures=[Failure(1, "lost", HARNESS.replay(1))])], 1.0, 1.0)
     written = json.loads((tmp_path / "report.json").read_text(encoding="utf-8"))
-    written["facts"]["commit"] = "abc1234"
+    written["facts"]["commit"] = written["harnesses"]["parked"]["commit"] = "abc1234"
     return written
 
 
@@ -38,7 +39,7 @@ def after_publishing(run: Any, folder: Path, *fixed: str) -> Any:
 def test_the_report_has_only_the_fields_that_the_lab_writes(run: Any) -> None:
     written = run["harnesses"]["parked"]
     for published in published_runs():
-        assert (published.keys(), published["facts"].keys()) == (run.keys(), run["facts"].keys())
+        assert (published.keys(), published["facts"].keys() | {"version"}) == (run.keys(), run["facts"].keys())
     for result in RESULTS:
         assert result.keys() == written.keys()
         assert all(failure.keys() == written["failures"][0].keys() for failure in result["failures"])
@@ -74,6 +75,13 @@ def test_a_failure_is_shown_until_another_commit_fixes_it(run, tmp_path, monkeyp
 def test_a_run_of_every_harness_replaces_the_earlier_runs(run: Any, tmp_path: Path) -> None:
     run["harnesses"] = dict.fromkeys(HARNESSES, run["harnesses"]["parked"])
     assert after_publishing(run, tmp_path, *HARNESSES) == [run]
+
+
+def test_a_result_is_shown_with_its_version_and_date(run, tmp_path, monkeypatch):
+    after_publishing(run, tmp_path)
+    monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
+    facts = run["facts"]
+    assert f"| **{__version__}** | **at {facts['commit']} on {facts['date']}** |" in guarantees.figures()
 
 
 def test_a_run_is_published_once(run: Any, tmp_path: Path) -> None:

@@ -208,13 +208,14 @@ def figures() -> str:
         "| Harness | What happens | Cases | Failed |",
         "| --- | --- | --: | --: |",
     ]
-    for commit in dict.fromkeys(run["facts"]["commit"] for run in reversed(runs)):
+    for commit, facts in {run["facts"]["commit"]: run["facts"] for run in reversed(runs)}.items():
         rows = [
             f"| `{name}` | {what} | {cases_of(name, latest[name], unit)} | {len(latest[name]['failures'])} |"
             for name, (what, unit) in HARNESSES.items()
             if latest[name]["commit"] == commit
         ]
-        lines += [f"| **At {commit}** | | | |", *rows] if rows else []
+        version = facts.get("version", "Earlier code")
+        lines += [f"| **{version}** | **at {commit} on {facts['date']}** | | |", *rows] if rows else []
     results = [result for run in runs for result in run["harnesses"].values()]
     if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:
         lines += ["", "Open failures:", "", *problems]
