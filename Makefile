@@ -24,6 +24,8 @@ LAB_ARGS ?=
 BENCH_ARGS ?=
 # For example --only bridge -k chord.
 SUITE_ARGS ?=
+# For example --write, which publishes the result.
+CHAOS_ARGS ?=
 # Where `make serve` listens.
 PORT ?= 8321
 
@@ -36,7 +38,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
+.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -153,7 +155,7 @@ test-image: setup ## Execute the commands of deploy/Dockerfile and compose.yaml 
 	$(BIN)/pytest -m image tests/deploy/test_image.py
 
 chaos-postgres: setup ## Kill, freeze and cut workers, servers and database nodes for five minutes, and check that nothing is lost
-	$(BIN)/python -m tests.postgres.chaos
+	$(BIN)/python -m tests.postgres.chaos $(CHAOS_ARGS)
 
 test-wheel: setup ## Build the wheel and try it in a clean environment without extras
 	$(BIN)/python .ci/check_wheel.py
@@ -205,6 +207,9 @@ site: setup ## Build the manual as a searchable site in .site/html, and check it
 	  touch .site/venv/.installed; \
 	fi
 	.site/venv/bin/python -m docs.site
+
+test-search: site ## Check that the site's search answers the questions of docs/site/questions.yml (needs Chromium)
+	$(BIN)/python -m tests.docs.search .site/html
 
 pictures: setup ## Take the documents' pictures of the console again (needs Chromium)
 	$(BIN)/python docs/pictures/take.py

@@ -1,31 +1,92 @@
-# What newcomers ask, and the keywords that they type.
-- {question: How do I run an urgent task before the others?, keywords: priority}
-- {question: How do I avoid starting the same job twice?, keywords: duplicates}
-- {question: How do I act only on the last of many changes?, keywords: debounce}
-- {question: How do I unit test a workflow?, keywords: unit test}
-- {question: Why is my task not running?, keywords: task not running}
-- {question: How do I run something every night?, keywords: cron}
-- {question: How do I retry with longer and longer delays?, keywords: exponential backoff}
-- {question: How do I cancel a task?, keywords: cancel task}
-- {question: How do I get the result of a task?, keywords: task result}
-- {question: How do I run a task in an hour?, keywords: delay task}
-- {question: How do I stay below an API's rate limit?, keywords: rate limit}
-- {question: How do I use PostgreSQL?, keywords: postgres}
-- {question: How do I show a progress bar?, keywords: progress}
-- {question: How do I delete old runs?, keywords: delete old runs}
-- {question: How do I deploy with Docker?, keywords: docker}
-- {question: How do I run steps in parallel?, keywords: parallel}
-- {question: How do I stop a step that takes too long?, keywords: timeout}
-- {question: How do I send some tasks to certain workers?, keywords: route queue}
-- {question: How do I undo earlier steps after a failure?, keywords: saga}
-- {question: How do I wait for three days?, keywords: sleep}
-- {question: How do I send data to a running workflow?, keywords: signal}
-- {question: How do I call one workflow from another?, keywords: child workflow}
-- {question: How do I replace a step in a test?, keywords: mock step}
-- {question: How do I start a task only if my transaction commits?, keywords: on commit}
-- {question: How do I require two people to agree?, keywords: multiple approvers}
-- {question: How do I change a workflow that has unfinished runs?, keywords: versioning}
-- {question: How do I stop a worker without interrupting its tasks?, keywords: graceful shutdown}
-- {question: Where do tasks go after their last retry?, keywords: dead letter}
-- {question: How do I show a model's answer as it is written?, keywords: stream tokens}
-- {question: How do I report errors to Sentry?, keywords: sentry}
+# Questions that a newcomer might ask, their keywords, and the sections that answer them (model-labelled).
+# `make test-search` types the keywords into the site's search.
+- question: How do I run an urgent task before the others?
+  keywords: priority
+  answers: [tasks.md#give-a-task-priority]
+- question: How do I avoid starting the same job twice?
+  keywords: duplicates
+  answers: [tasks.md#prevent-duplicates]
+- question: How do I act only on the last of many changes?
+  keywords: debounce
+  answers: [tasks.md#debounce]
+- question: How do I unit test a workflow?
+  keywords: unit test
+  answers: [testing.md#unit-test-a-workflow]
+- question: Why is my task not running?
+  keywords: task not running
+  answers: [tasks.md#why-is-my-task-not-running, troubleshooting.md#a-task-is-not-running-or-a-run-stays-pending]
+- question: How do I run something every night?
+  keywords: cron
+  answers: [schedules.md#run-a-periodic-task-with-cron]
+- question: How do I retry with longer and longer delays?
+  keywords: exponential backoff
+  answers: [retries-and-timeouts.md#retry-a-step-with-exponential-backoff]
+- question: How do I cancel a task?
+  keywords: cancel task
+  answers: [tasks.md#cancel-a-task]
+- question: How do I get the result of a task?
+  keywords: task result
+  answers: [tasks.md#get-the-result-of-a-task]
+- question: How do I run a task in an hour?
+  keywords: delay task
+  answers: [tasks.md#delay-a-task]
+- question: How do I stay below an API's rate limit?
+  keywords: rate limit
+  answers: [schedules.md#stay-below-an-apis-rate-limit, schedules.md#concurrency-limits-and-rate-limits]
+- question: How do I use PostgreSQL?
+  keywords: postgres
+  answers: [engines.md#use-postgresql-postgres]
+- question: How do I show a progress bar?
+  keywords: progress
+  answers: [progress.md, progress.md#report-progress, progress.md#show-a-progress-bar]
+- question: How do I delete old runs?
+  keywords: delete old runs
+  answers: [retention.md#delete-old-runs]
+- question: How do I deploy with Docker?
+  keywords: docker
+  answers: [deploy.md#run-it-with-docker]
+- question: How do I run steps in parallel?
+  keywords: parallel
+  answers: [concepts.md#run-steps-in-parallel]
+- question: How do I stop a step that takes too long?
+  keywords: timeout
+  answers: [retries-and-timeouts.md#timeouts]
+- question: How do I send some tasks to certain workers?
+  keywords: route queue
+  answers: [workers.md#route-tasks-to-a-queue]
+- question: How do I undo earlier steps after a failure?
+  keywords: saga
+  answers: [concepts.md#cleanup-and-compensation-saga]
+- question: How do I wait for three days?
+  keywords: sleep
+  answers: [concepts.md#sleep-for-minutes-or-days]
+- question: How do I send data to a running workflow?
+  keywords: signal
+  answers: [messages.md#send-a-message-signal-to-a-running-workflow]
+- question: How do I call one workflow from another?
+  keywords: child workflow
+  answers: [concepts.md#child-workflows]
+- question: How do I replace a step in a test?
+  keywords: mock step
+  answers: [testing.md#mock-a-step]
+- question: How do I start a task only if my transaction commits?
+  keywords: on commit
+  answers: [django.md#start-a-task-on-commit]
+- question: How do I require two people to agree?
+  keywords: multiple approvers
+  answers: [human-in-the-loop.md#require-multiple-approvers]
+- question: How do I change a workflow that has unfinished runs?
+  keywords: versioning
+  answers: [changing-code.md]
+- question: How do I stop a worker without interrupting its tasks?
+  keywords: graceful shutdown
+  answers: [workers.md#graceful-shutdown]
+- question: Where do tasks go after their last retry?
+  keywords: dead letter
+  answers: [retries-and-timeouts.md#find-failed-runs-dead-letter-queue]
+- question: How do I show a model's answer as it is written?
+  keywords: stream tokens
+  answers: [streaming.md#stream-tokens-from-a-step]
+- question: How do I report errors to Sentry?
+  keywords: sentry
+  answers: [logging.md#report-errors-to-sentry]
