@@ -1,4 +1,4 @@
-"""Builds the site into ``.site/html``, and fails if a page is missing from the navigation or a link is broken."""
+"""Builds the site into ``.site/html``. A broken link, an empty block or a page outside the navigation fails it."""
 
 from __future__ import annotations
 
@@ -6,22 +6,24 @@ import os
 import shutil
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 
 import yaml
 
 from docs.site import python_pages
-from docs.site.checks import problems_in
-from docs.site.pages import DOCS, ROOT, Page, read_pages, with_linked_files
+from docs.site.checks import empty_blocks, problems_in
+from docs.site.pages import DOCS, ROOT, UNLISTED, Page, read_pages, with_linked_files
 
 FOLDER = ROOT / ".site"
 SOURCE, HTML = FOLDER / "source", FOLDER / "html"
 _CONFIG = Path(__file__).with_name("zensical.yml")
 _NAVIGATION = Path(__file__).with_name("navigation.yml")
+_REDIRECTS = Path(__file__).with_name("redirects.yml")
 
 
 def _expand(entries: list[object], pages: dict[str, Page], listed: set[str]) -> list[object]:
-    """Return navigation entries with each ``folder/*`` replaced by the generated pages of that folder."""
+    """Return navigation entries with each ``folder/*`` replaced by the pages of that folder."""
     found = list[object]()
     for entry in entries:
         if isinstance(entry, dict):
@@ -38,9 +40,10 @@ def _expand(entries: list[object], pages: dict[str, Page], listed: set[str]) -> 
 
 
 def _stage() -> list[str]:
-    """Write the pages and the configuration for Zensical, and return what is wrong with the navigation."""
-    pages = read_pages() | python_pages.pages()
-    listed = set[str]()
+    """Write the pages and the configuration for Zensical, and return what is wrong with them."""
+    redirects = yaml.safe_load(_REDIRECTS.read_text(encoding="utf-8"))
+    pages = {path: page for path, page in read_pages().items() if path not in redirects} | python_pages.pages()
+    listed = set[str](UNLISTED)
     navigation = _expand(yaml.safe_load(_NAVIGATION.read_text(encoding="utf-8")), pages, listed)
     for folder in (SOURCE, HTML):
         shutil.rmtree(folder, ignore_errors=True)
@@ -49,10 +52,12 @@ def _stage() -> list[str]:
     for path, text in with_linked_files(pages).items():
         (SOURCE / path).parent.mkdir(parents=True, exist_ok=True)
         (SOURCE / path).write_text(text, encoding="utf-8")
-    config = _CONFIG.read_text(encoding="utf-8") + yaml.safe_dump({"nav": navigation})
+    plugin = textwrap.indent(yaml.safe_dump([{"redirects": {"redirect_maps": redirects}}]), "  ")
+    config = _CONFIG.read_text(encoding="utf-8") + plugin + yaml.safe_dump({"nav": navigation})
     (FOLDER / "mkdocs.yml").write_text(config, encoding="utf-8")
     unlisted = [f"{path} is not in {_NAVIGATION.relative_to(ROOT)}" for path in pages.keys() - listed]
-    return unlisted + [f"the navigation lists {path}, which does not exist" for path in listed - pages.keys()]
+    empty = [f"{path}: the block {mark!r} is empty" for path in pages for mark in empty_blocks(pages[path].text)]
+    return empty + unlisted + [f"the navigation lists {path}, which does not exist" for path in listed - pages.keys()]
 
 
 def main() -> None:

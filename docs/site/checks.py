@@ -1,4 +1,4 @@
-"""Checks a built site: its links, as a browser would follow them, and that all Markdown was rendered."""
+"""Checks the site: its links, as a browser would follow them, and that no content is missing or unrendered."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 _LITERAL = ("code", "pre", "script", "style")
 _UNRENDERED = re.compile(r"\| ?-{3}|\]\(|```|^:::|\n *(?:-|1\.) ")
 """A table, link, code block, reference or list that GitHub renders but Python-Markdown does not."""
+_EMPTY_BLOCK = re.compile(r"^<!-- ((?:measured|generated): \w+) -->\s*<!-- end", re.MULTILINE)
 
 
 class _Document(HTMLParser):
@@ -34,6 +35,11 @@ class _Document(HTMLParser):
     def handle_data(self, data: str) -> None:
         if not self._literal_depth and (found := _UNRENDERED.search(data)):
             self.unrendered.append(data[found.start() :][:60])
+
+
+def empty_blocks(markdown: str) -> list[str]:
+    """Return the marks of the measured or generated blocks that have no content."""
+    return _EMPTY_BLOCK.findall(markdown)
 
 
 def problems_in(site: Path) -> list[str]:

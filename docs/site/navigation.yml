@@ -1,8 +1,10 @@
-# Every page of the site. `folder/*` stands for the pages that are generated into that folder.
+# Every page of the site. `folder/*` stands for the pages of that folder.
 - Get started:
     - Overview: index.md
     - installation.md
-    - quickstart.md
+    - Tutorial: tutorial.md
+    - tasks.md
+    - concepts.md
     - protocol.md
     - examples.md
     - celery.md
@@ -14,10 +16,10 @@
     - Messages and long-running workflows: messages.md
     - conversation.md
     - incoming-webhooks.md
-    - tasks.md
     - hooks.md
     - values.md
-    - titles-and-streaming.md
+    - progress.md
+    - streaming.md
     - processes.md
     - transactions.md
     - testing.md
@@ -25,7 +27,8 @@
     - Web frameworks:
         - Django: django.md
         - FastAPI: fastapi.md
-        - Flask and sync code: flask.md
+        - Flask: flask.md
+    - sync-client.md
     - notebooks.md
 - Agents:
     - Tool approval, state and errors: agents/state.md
@@ -55,7 +58,6 @@
     - Single sign-on: sign-in.md
     - security.md
     - upgrading.md
-    - upgrading-from-0.1.md
     - attention.md
     - troubleshooting.md
 - Reference:
@@ -66,6 +68,8 @@
     - HTTP API:
         - Overview: http-api.md
         - http/*
+    - Rules by topic:
+        - reference/*
     - configuration.md
     - events.md
     - errors.md
@@ -73,7 +77,6 @@
     - glossary.md
     - changelog.md
 - Background:
-    - Concepts and replay: concepts.md
     - lifecycle.md
     - guarantees.md
     - performance.md

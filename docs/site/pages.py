@@ -19,6 +19,10 @@ _PAGE_BY_DOCUMENT = {
 }
 _FILES = "repository"
 _UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
+UNLISTED = ("upgrading-from-0.1.md",)
+"""Pages that only links lead to."""
+_UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md")
+_MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s]+(?=\))|(?<=<img src=\")[^\"]+")
 _LANGUAGE_BY_SUFFIX = {
@@ -80,6 +84,8 @@ def with_linked_files(pages: dict[str, Page]) -> dict[str, str]:
     while pending:
         name, page = pending.popitem()
         texts[name] = _as_python_markdown(replace_links(page.text, partial(target_of, name=name, origin=page.origin)))
+        if name in _UNSEARCHED_PAGES:
+            texts[name] = _UNSEARCHED + texts[name]
     return texts
 
 
@@ -98,7 +104,7 @@ def _listing_of(file: str) -> str:
 
 
 def _as_python_markdown(text: str) -> str:
-    """Adapt GitHub's Markdown to Python-Markdown, which shows the backslash of an escaped bar in a table's code."""
-    parts = _FENCE.split(text)
+    """Give code blocks their titles, and unescape bars in code, where Python-Markdown would show the backslash."""
+    parts = _FENCE.split(_MARKED_FENCE.sub(lambda fence: f'{fence[0]} title="{fence["file"] or "continued"}"', text))
     parts[::2] = [re.sub(r"`[^`\n]+`", lambda code: code[0].replace("\\|", "|"), part) for part in parts[::2]]
     return "".join(parts)

@@ -5,7 +5,7 @@ import ast
 import pytest
 
 from docs.site import python_pages
-from docs.site.checks import problems_in
+from docs.site.checks import empty_blocks, problems_in
 from docs.site.pages import ROOT, Page, with_linked_files
 
 
@@ -28,6 +28,16 @@ def test_a_broken_link_is_found(tmp_path, link):
 @pytest.mark.parametrize("text", ["a |\n|---|", "It does:\n- this", "[a](b.md)"])
 def test_markdown_that_was_not_rendered_is_found(tmp_path, text):
     assert len(problems_of(tmp_path, f"<p>{text}</p>")) == 1
+
+
+@pytest.mark.parametrize(("content", "found"), [("", ["measured: a"]), ("\n \n", ["measured: a"]), ("| 1 |\n", [])])
+def test_a_block_without_content_is_found(content, found):
+    assert empty_blocks(f"<!-- measured: a -->\n{content}<!-- end of a -->\n") == found
+
+
+def test_a_block_that_is_a_file_has_its_name_as_its_title():
+    texts = with_linked_files({"a.md": Page("<!-- file: shop.py -->\n```python\npass\n```\n", "docs/a.md")})
+    assert '```python title="shop.py"\n' in texts["a.md"]
 
 
 def test_a_linked_file_of_the_repository_becomes_a_page_with_its_exact_text():

@@ -1,6 +1,6 @@
 """`find_incidents`: the only code that decides what an incident is. Pure.
 
-``docs/on-call.md`` lists each kind, and why other things are none.
+``docs/reference/incidents.md`` lists each kind, and why other things are none.
 """
 
 from __future__ import annotations
