@@ -38,6 +38,9 @@ MARK_BY_FOLDER = {
     TESTS / "postgres": "postgres",
 }
 
+QUICK_STRIDE = 7
+"""A prime, so that the sample of a product of short parameter lists varies in each of them."""
+
 BUDGET_VARIABLE = "OSP_TEST_BUDGET_S"
 BUDGET_S = float(os.environ.get(BUDGET_VARIABLE, "20"))
 
@@ -79,11 +82,24 @@ def pytest_sessionfinish() -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Does not import a folder whose mark is ruled out by a plain `-m "not a and not b"`."""
+    """Does not import a folder or module whose mark is ruled out by a plain `-m "not a and not b"`."""
     mark, expression = MARK_BY_FOLDER.get(collection_path), config.getoption("markexpr")
+    if collection_path.match("test_*.py") and b"\npytestmark = pytest.mark.slow\n" in collection_path.read_bytes():
+        mark = "slow"
     if mark is None or " or " in expression or "(" in expression:
         return None
     return True if f"not {mark}" in expression.split(" and ") else None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem(obj: object) -> Generator[None, object, object]:
+    """Of an async test's parameter sets, only a sample is quick, since nearly each one creates a database."""
+    items = yield
+    if inspect.iscoroutinefunction(obj) and isinstance(items, list):
+        for index, item in enumerate([one for one in items if not one.get_closest_marker("slow")]):
+            if index % QUICK_STRIDE:
+                item.add_marker("slow")
+    return items
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

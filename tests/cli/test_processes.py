@@ -268,6 +268,7 @@ def test_help_is_there_for_every_command(osp: Osp) -> None:
     assert osp("--version").out.startswith("osprotocol ")
 
 
+@pytest.mark.slow
 def test_ctrl_c_while_it_imports_leaves_no_traceback(folder: Path) -> None:
     """Exit code 130 and not a word."""
     code = (

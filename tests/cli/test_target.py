@@ -45,6 +45,7 @@ def test_a_worker_takes_all_workflows_of_a_file(folder: Path) -> None:
     assert "publish" in names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["none.py:x", "no_such_module:x", "flow.py:nothing"])
 def test_what_is_not_there_is_not_found(folder: Path, target: str) -> None:
     """File, module and workflow alike: exit code 4."""

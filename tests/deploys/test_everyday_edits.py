@@ -18,6 +18,7 @@ def test_one_deploy_continues_every_order(edit: Edit, is_live_first: bool, tmp_p
         roll_out(edit, is_live_first, database, tmp_path)
 
 
+@pytest.mark.slow
 def test_ignoring_a_changed_amount_makes_refunds_wrong_as_the_check_warns(tmp_path: Path) -> None:
     def ignore(edit: Edit, output: str) -> str:
         assert re.search(r"(old|recorded) result", output)

@@ -12,6 +12,8 @@ import pytest
 from osprotocol import Retry, RetryLater, current_step, task
 from osprotocol.errors import RunFailedError
 
+pytestmark = pytest.mark.slow
+
 GUIDE = (Path(__file__).parents[2] / "docs" / "celery.md").read_text(encoding="utf-8")
 SECTION = GUIDE.split("### Retry tasks")[1].split("\n#")[0]
 ROWS = re.findall(r"^\| (`.*) \| (.*) \|$", SECTION, re.MULTILINE)

@@ -21,6 +21,7 @@ def text_of(path):
 PROJECT = tomllib.loads(text_of("pyproject.toml"))["project"]
 
 
+@pytest.mark.slow
 def test_nothing_installs_by_the_unpublished_name():
     by_name = re.compile(r"""(pip|pipx|uv) (install|add)( -\S+)* ['"]?osprotocol(?![-\[])|osprotocol\[[^]]*](?! @)""")
     patterns = ("*.md", "docs/**/*.md", "examples/*.py", "benchmarks/*.py", "src/**/*.py", "src/**/*.html")

@@ -32,6 +32,7 @@ def test_blocking_code_calls_a_run_and_reads_its_state():
         assert (run.call("double", "a"), run.state()) == ("aa", {"last": "a"})
 
 
+@pytest.mark.slow
 async def test_a_scripted_message_serves_as_a_call():
     assert await testing.Verifier(messages=[testing.Message("double", "a")]).verify(doubling) == "done"
 

@@ -46,6 +46,7 @@ async def test_the_queue_of_a_start_decides(tmp_path, is_test_worker, paused, he
         assert await waiting.result == "sent"
 
 
+@pytest.mark.slow
 async def test_a_long_run_is_held_too():
     async with testing.connect() as client:
         run = await long.start()
@@ -69,6 +70,7 @@ async def _loads_behind(backlog):
         return loads.call_count
 
 
+@pytest.mark.slow
 async def test_a_run_passes_a_paused_backlog_without_loading_it():
     assert await _loads_behind(250) == await _loads_behind(10)
 
@@ -134,6 +136,7 @@ async def charges(ctx: Context) -> None:
         await ctx.step(charge)
 
 
+@pytest.mark.slow
 async def test_a_step_whose_start_is_being_recorded_is_not_interrupted():
     async with testing.connect() as client:
         run = await charges.start()

@@ -15,6 +15,7 @@ IGNORABLE = (
 )
 
 
+@pytest.mark.slow
 def test_the_list_has_what_unicode_calls_ignorable_control_format_or_separator() -> None:
     spans = [[int(end, 16) for end in span.split("-")] for span in IGNORABLE.split()]
     ignorable = [chr(code) for span in spans for code in range(span[0], span[-1] + 1)]

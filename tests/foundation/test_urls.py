@@ -81,6 +81,7 @@ def stays_at(place, url):
     return found is None or f"{found.get('host')}:{found.get('port')}" == place
 
 
+@pytest.mark.slow
 def test_no_repr_error_or_traceback_has_a_part_of_a_password(place, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     dice = random.Random(1)

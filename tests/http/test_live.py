@@ -13,6 +13,8 @@ from osprotocol.protocol.run import RunStatus
 from tests.conformance.scenarios.harness import Latch
 from tests.http.servers import asks, defined, echo, site, until
 
+pytestmark = pytest.mark.slow
+
 
 async def test_two_clients_follow_one_run() -> None:
     """A run started by one person is seen, answered and awaited by another one's client."""
@@ -79,7 +81,6 @@ async def test_many_handles_share_one_stream() -> None:
             await iterator.aclose()  # type: ignore[attr-defined]
 
 
-@pytest.mark.slow
 async def test_a_handle_that_nobody_holds_is_not_watched() -> None:
     """A handle is held weakly: when nobody has it any more, its run is not asked for."""
     async with site() as s, defined(asks) as workflow:

@@ -20,6 +20,7 @@ def told(parts: list[Part]) -> list[object]:
     return ["end" if part.ended else part.data for part in parts]
 
 
+@pytest.mark.slow
 async def test_parts_begin_anew_after_the_server_was_away() -> None:
     """What a step had sent ends and comes again, with what was sent meanwhile."""
     first, last = Latch(), Latch()
@@ -67,6 +68,7 @@ async def test_a_client_that_closes_ends_its_readers() -> None:
         latch.opened.set()
 
 
+@pytest.mark.slow
 async def test_a_stream_resumes_after_the_server_was_away() -> None:
     """Nothing comes twice."""
     first, last = Latch(), Latch()

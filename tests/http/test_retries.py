@@ -14,6 +14,7 @@ async def replies(ctx: Context) -> None:
     (await ctx.wait_for_call("ping")).reply("pong")
 
 
+@pytest.mark.slow
 async def test_a_start_whose_answer_was_lost_is_one_run() -> None:
     """When the answer of a start is lost it is sent again, and there is one run."""
     async with LossyProxy() as proxy, site(allow_hosts=(f"127.0.0.1:{proxy.port}",)) as s, defined(echo) as workflow:
@@ -26,6 +27,7 @@ async def test_a_start_whose_answer_was_lost_is_one_run() -> None:
         assert proxy.requests.count("POST /api/v1/runs HTTP/1.1") == 3
 
 
+@pytest.mark.slow
 async def test_an_answer_whose_confirmation_was_lost_counts_once() -> None:
     """When the confirmation of a vote without a request id is lost it is sent again, and is one vote."""
     async with LossyProxy() as proxy, site(allow_hosts=(f"127.0.0.1:{proxy.port}",)) as s, defined(asks) as workflow:
@@ -53,6 +55,7 @@ async def test_it_gives_up_after_some_tries(monkeypatch: pytest.MonkeyPatch) -> 
             assert len((await client.runs()).items) == 1
 
 
+@pytest.mark.slow
 async def test_a_call_waits_for_the_server_until_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """A call outlasts an outage at which other requests give up."""
     monkeypatch.setattr("osprotocol._http.calls._PAUSES_S", (0.0,))

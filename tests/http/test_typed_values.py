@@ -30,6 +30,7 @@ async def test_a_body_may_have_a_byte_order_mark_and_a_query_any_case():
             assert len(found.json()["items"]) == 2
 
 
+@pytest.mark.slow
 async def test_an_answer_that_is_no_date_is_rejected_at_once():
     async with defined(due) as workflow, site() as there:
         execution = await there.client.start(workflow)

@@ -195,6 +195,7 @@ def eligibility_of(person: str, deputies: dict[str, str]) -> Eligibility:
     return Eligibility(memberships, frozenset(absent for absent, deputy in deputies.items() if deputy == person))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_random_votes_keep_the_rules(seed: int) -> None:
     """One person one vote, one seat one vote, nobody excluded, nobody for an excluded person; and nobody else is

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
@@ -16,6 +17,8 @@ from osprotocol._values.json import decode
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from tests.lifecycle.situations import ERROR, MS, WORKER, Story
+
+pytestmark = pytest.mark.slow
 
 PEOPLE = st.sampled_from(["ann", "Ann", "bob", "eve", " bob "])
 TEAMS = st.sampled_from([(), ("ann",), ("ann", "bob"), ("Ann", "bob", "eve")])

@@ -133,6 +133,7 @@ def test_a_new_attempt_executes_again_what_failed_together(failures: str, causes
 _positions = st.lists(st.integers(1, 4), min_size=1, max_size=7).filter(lambda numbers: len(numbers) % 2 == 1)
 
 
+@pytest.mark.slow
 @given(_positions, _positions, _positions)
 def test_having_seen_is_a_strict_order(one: list[int], two: list[int], three: list[int]) -> None:
     """Nothing saw itself, no two saw each other, and what saw what saw it has seen it."""
@@ -144,6 +145,7 @@ def test_having_seen_is_a_strict_order(one: list[int], two: list[int], three: li
         assert saw(a, c)
 
 
+@pytest.mark.slow
 @given(st.lists(_positions, max_size=6), _positions)
 def test_a_place_is_passed_when_something_was_done_there_or_behind_it(done: list[list[int]], place: list[int]) -> None:
     """The operation there, one inside of it, or one of the code that had seen it."""
@@ -238,6 +240,7 @@ _json = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(_json)
 def test_nothing_that_the_type_accepts_is_refused(value: Any) -> None:
     """In strict JSON terms: what pydantic takes without converting passes the check of the schema."""

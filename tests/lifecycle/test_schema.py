@@ -256,6 +256,7 @@ def some_schema(chance, depth=2):
     return {keyword: makers[keyword]() for keyword in chance.sample(sorted(makers), 3)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_a_schema_without_a_type_is_enforced_as_another_validator_does(seed):
     chance = random.Random(seed)

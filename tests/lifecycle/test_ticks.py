@@ -64,6 +64,7 @@ def test_a_change_of_half_an_hour() -> None:
     assert ticks("15 2 * * *", "Australia/Lord_Howe", "2026-10-04", 23) == ["02:30+1100"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", ["30 1 * * *", "0 * * * *", "*/20 * * * *", "0 0 * * *", "15 2 * * *"])
 @pytest.mark.parametrize("zone", [NEW_YORK, "Europe/Riga", "Australia/Lord_Howe", "UTC"])
 def test_each_instant_between_two_ticks_has_the_same_next(rule: str, zone: str) -> None:

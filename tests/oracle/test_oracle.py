@@ -21,6 +21,8 @@ from tests.oracle.search import Departure, Oracle, Trial, search
 from tests.oracle.values import ARRAYS, GROUPS
 from tests.oracle.verdict import difference
 
+pytestmark = pytest.mark.slow
+
 KINDS = [kind for group in GROUPS for kind in group]
 EXPECTED = Expected(["7"], Counter(["step1()", "step2()"]), [["step1()", "step2()"]])
 FIRST, SECOND = Effect("step1()", "run:1", 0, False), Effect("step2()", "run:2", 0, False)
@@ -109,7 +111,6 @@ def test_a_departure_shows_the_program_and_the_difference() -> None:
         Oracle().check(Case(Program(RANDOM)))
 
 
-@pytest.mark.slow
 def test_a_search_reports_a_smaller_program_than_the_first_that_failed() -> None:
     failed: list[str] = []
 
@@ -123,7 +124,6 @@ def test_a_search_reports_a_smaller_program_than_the_first_that_failed() -> None
     assert len(str(caught.value)) < len(failed[0])
 
 
-@pytest.mark.slow
 def test_a_search_reports_an_error_that_is_no_departure() -> None:
     def check(trial: Trial) -> None:
         raise TimeoutError("the run hangs")

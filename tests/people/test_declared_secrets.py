@@ -63,6 +63,7 @@ async def issue(ctx: Context, editable: bool) -> None:
     await ctx.wait_for_input("Another?", Card)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("editable", [False, True])
 async def test_only_viewers_and_the_export_lack_the_secret(client, editable):
     async with world(given=client) as it:

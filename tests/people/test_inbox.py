@@ -3,6 +3,8 @@
 import html
 import re
 
+import pytest
+
 from osprotocol.server import eligibility
 from osprotocol.server.channels.messages import compose_message
 from osprotocol.server.console.pages import inbox
@@ -33,6 +35,7 @@ async def test_a_message_and_a_summary_name_every_starter():
         assert sorted(text.count("started by shop and cy") for text in texts) == [1, 2]
 
 
+@pytest.mark.slow
 async def test_the_filter_finds_requests_beyond_a_full_inbox_and_stays_while_paging(client, monkeypatch):
     async with world(given=client) as it:
         given = [("guarded", "x"), ("guarded", "y"), ("secluded", "Müller & Co"), *[("guarded", "Müller & Co")] * 2]

@@ -83,6 +83,7 @@ def test_every_wire_class_has_a_golden_file() -> None:
     assert classes() - {Page} <= shown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHAPES)
 def test_a_shape_comes_back_from_the_wire_the_same(name: str) -> None:
     """Parsing what was sent gives an equal form; instants are exact to the millisecond."""

@@ -9,6 +9,8 @@ import pytest
 
 from osprotocol._compat import moved
 
+pytestmark = pytest.mark.slow
+
 LINES = Path(__file__).with_name("moved_names.txt").read_text(encoding="utf-8").splitlines()
 NAMES_BY_MODULE = {module: names for module, *names in map(str.split, LINES)}
 

@@ -65,6 +65,7 @@ def test_the_first_release_lost_only_what_62416b8_broke():
     assert breaks_of("376b92e").keys() == BROKEN_BY_62416B8.keys() | SAME_MEANING
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES[1:])
 def test_a_later_release_lost_nothing(release):
     assert breaks_of(release) == {}
@@ -93,6 +94,7 @@ def unlisted_names(checkout):
     } - known
 
 
+@pytest.mark.slow
 def test_a_new_name_is_private_or_documented():
     assert unlisted_names(ROOT) == set()
 

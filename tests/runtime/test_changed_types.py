@@ -79,6 +79,7 @@ async def test_a_run_goes_on_when_a_type_gains_a_default_or_loses_a_field(order:
         assert await execution.result == "5 5 5 hello"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("types", "key", "path"),
     [

@@ -20,6 +20,7 @@ ROUTES = sorted(
 )
 
 
+@pytest.mark.slow
 async def test_every_route_refuses_a_parameter_that_it_does_not_have() -> None:
     """A filter with a typo is 422 with its path, instead of no filter."""
     async with world() as made:

@@ -23,6 +23,8 @@ from tests.store.answered import check_answered_runs_go_before_newer_ones
 from tests.store.growth import ask, bulky, check_inboxes_have_what_the_judge_allows, growing, opened, teams
 from tests.store.stores import sqlite_of
 
+pytestmark = pytest.mark.slow
+
 Fill = Callable[[Client, int], Awaitable[object]]
 
 

@@ -21,6 +21,8 @@ from osprotocol.errors import CorruptDatabaseError, LimitExceededError, ValueNot
 from osprotocol.protocol.large import LargeValue
 from tests.store.stores import sqlite_of
 
+pytestmark = pytest.mark.slow
+
 PAGE = "é" * 50_000
 GOLDEN = Path(__file__).with_name("large-6.sql")
 

@@ -128,6 +128,7 @@ def plan(query: str) -> list[str]:
     return [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {query}", arguments)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", QUERIES)
 def test_a_query_finds_its_rows_by_an_index(name: str) -> None:
     """No named query scans a table that grows, except those that are named with a reason."""
@@ -195,6 +196,7 @@ def test_every_table_is_strict() -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_migrated_schema_is_the_fresh_schema(tmp_path: Path) -> None:
     """From every older version, whose schema is kept beside this test."""
     expected = schema_of(fresh(tmp_path / "fresh.db"))
@@ -380,6 +382,7 @@ def test_an_event_number_is_given_once(tmp_path: Path) -> None:
     connection.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", SITUATIONS)
 def test_every_situation_can_be_stored_and_read_back(tmp_path: Path, situation: str) -> None:
     """What the pure core makes passes every check of the schema."""

@@ -59,6 +59,7 @@ def test_the_clock_of_a_real_database_is_not_frozen(freeze):
         assert SystemClock().now() >= before
 
 
+@pytest.mark.slow
 def test_other_loops_stay_frozen():
     other = asyncio.new_event_loop()
     other.close()

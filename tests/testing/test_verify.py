@@ -29,6 +29,8 @@ from osprotocol import Context, Retry, current_step, step, testing, workflow
 from osprotocol.errors import InvalidOptionError, RunFailedError, StepFailedError
 from osprotocol.workflow import Workflow, known_workflows
 
+pytestmark = pytest.mark.slow
+
 TOKEN: str | None = None
 CACHE: dict[str, int] = {}
 
@@ -189,7 +191,6 @@ _GLOBALS = {
 
 @pytest.mark.parametrize("reader", ["workflow", "step"])
 @pytest.mark.parametrize("kind", _GLOBALS)
-@pytest.mark.slow
 async def test_state_that_is_passed_through_a_global_is_found(kind: str, reader: str) -> None:
     write, read = _GLOBALS[kind]
 
@@ -211,7 +212,6 @@ async def test_state_that_is_passed_through_a_global_is_found(kind: str, reader:
     assert re.search(f"global variable: step {write.__name__} changes .*, and {line_of(read, 'lambda')} reads", problem)
 
 
-@pytest.mark.slow
 async def test_a_global_that_only_reaches_an_effect_is_found() -> None:
     sent: list[str | None] = []
 
@@ -243,7 +243,6 @@ async def test_a_child_run_and_an_earlier_chapter_are_checked_too() -> None:
     assert (await problem_of(flow)).startswith(f"{line_of(child.function, 'next(')}: a replay of child differs")
 
 
-@pytest.mark.slow
 async def test_the_probe_names_the_steps_that_are_not_safe_to_repeat() -> None:
     rows: list[str] = []
 
@@ -278,7 +277,6 @@ async def test_the_probe_names_the_steps_that_are_not_safe_to_repeat() -> None:
     ]
 
 
-@pytest.mark.slow
 async def test_a_step_that_fails_when_it_is_repeated_is_found() -> None:
     users: set[str] = set()
 
@@ -330,7 +328,6 @@ async def test_a_steps_own_randomness_is_no_difference() -> None:
     assert uuid.UUID((await testing.verify(flow))[0])
 
 
-@pytest.mark.slow
 async def test_parallel_steps_may_end_in_any_order() -> None:
     done: dict[int, None] = {}
 
@@ -354,7 +351,6 @@ async def test_parallel_steps_may_end_in_any_order() -> None:
     assert sorted(await testing.Verifier(reset=done.clear, probe=lambda: list(done)).verify(flow)) == list(range(6))
 
 
-@pytest.mark.slow
 async def test_children_chapters_hosted_code_and_the_contexts_values_pass() -> None:
     @workflow
     async def child(ctx: Context, number: int) -> str:
@@ -376,7 +372,6 @@ async def test_children_chapters_hosted_code_and_the_contexts_values_pass() -> N
     assert (await testing.verify(flow, 1))[0] == [1, 2]
 
 
-@pytest.mark.slow
 async def test_retries_and_caught_errors_pass() -> None:
     tries = {"shaky": 0}
 
@@ -453,7 +448,6 @@ async def test_what_the_reset_clears_survives_a_crash() -> None:
 # ------------------------------------------------------------------------ settings
 
 
-@pytest.mark.slow
 async def test_people_and_messages_follow_their_script_in_every_run() -> None:
     @workflow
     async def flow(ctx: Context) -> list[Any]:
@@ -527,7 +521,6 @@ async def test_a_reset_that_leaves_effects_behind_is_refused() -> None:
         await testing.Verifier(reset=list, probe=lambda: rows).verify(flow)
 
 
-@pytest.mark.slow
 async def test_twenty_steps_take_one_run_for_each_commit_although_each_result_is_random() -> None:
     begun: list[None] = []
 

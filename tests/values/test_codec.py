@@ -234,6 +234,7 @@ def test_size_is_limited_by_name() -> None:
         Codec[Any](str, "result of step 'load'").dump("x" * limits.VALUE_BYTES)
 
 
+@pytest.mark.slow
 def test_size_counts_bytes_not_characters() -> None:
     """Two bytes each."""
     with pytest.raises(LimitExceededError):
@@ -323,6 +324,7 @@ _plain = st.recursive(
 )  # fmt: skip
 
 
+@pytest.mark.slow
 @given(_plain)
 def test_any_plain_value_survives(value: Any) -> None:
     """What JSON can carry comes back equal, in JSON's own types."""
@@ -332,6 +334,7 @@ def test_any_plain_value_survives(value: Any) -> None:
     assert find_problem(value) is None
 
 
+@pytest.mark.slow
 @given(st.builds(Order, id=st.integers(), price=st.floats(allow_nan=False, allow_infinity=False), tags=st.sets(st.text(
     st.characters(exclude_categories=["Cs"])), max_size=4), inner=st.dictionaries(st.sampled_from("abc"), st.lists(
         st.builds(Point, st.floats(allow_nan=False, allow_infinity=False)), max_size=3))))  # fmt: skip
@@ -340,6 +343,7 @@ def test_any_model_survives(order: Order) -> None:
     assert dumped(Order, order) == order
 
 
+@pytest.mark.slow
 @given(st.recursive(
     st.sampled_from([1, "x", None, math.nan, math.inf, "\udfff", SecretStr("x"), {1: 2}, {1}, b"\xff", object()]),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.sampled_from("ab"), inner, max_size=3), max_leaves=6,
@@ -365,6 +369,7 @@ def test_the_canonical_form_does_not_depend_on_order() -> None:
     assert canonical({"b": 1, "a": {3, 1, 2}}) == canonical({"a": {2, 3, 1}, "b": 1}) == b'{"a":[1,2,3],"b":1}'
 
 
+@pytest.mark.slow
 @given(_plain)
 def test_equal_arguments_have_equal_digests(value: Any) -> None:
     """After a round trip through JSON too."""
@@ -414,6 +419,7 @@ def test_text_from_outside_is_as_deep_as_can_be_stored(innermost: str) -> None:
         parse(f"[{deepest}]", "answer")
 
 
+@pytest.mark.slow
 def test_text_from_outside_is_bounded_in_bytes() -> None:
     """Characters of more than one byte count as their bytes."""
     with pytest.raises(LimitExceededError, match="VALUE_BYTES"):

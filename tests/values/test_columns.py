@@ -243,16 +243,19 @@ def stored(codec: Codec[Any], value: Any) -> Any:
     return data, structure(back, {}), losses, classes_in(value)
 
 
+@pytest.mark.slow
 def test_digests_are_those_of_one_item_after_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
     values = [Maker(seed).argument() for seed in _SEEDS]
     both_ways(monkeypatch, lambda: list(map(digests_of, values)))
 
 
+@pytest.mark.slow
 def test_copies_are_those_of_one_item_after_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
     values = [Maker(seed).argument() for seed in _SEEDS]
     both_ways(monkeypatch, lambda: list(map(copy_of, values)))
 
 
+@pytest.mark.slow
 def test_what_is_stored_and_lost_is_that_of_one_item_after_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
     cases = [Maker(seed).typed() for seed in _SEEDS]
     codecs = {kind: Codec(kind, "value") for kind in dict(cases)}

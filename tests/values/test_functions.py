@@ -201,6 +201,7 @@ async def test_a_sync_decorator_may_pass_on_a_task():
     assert await value_of(shielded) == await running_loop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "call", [lambda held: lambda: held.factor, lambda held: held.__repr__], ids=["lambda", "method"]
 )

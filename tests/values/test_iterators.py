@@ -140,6 +140,7 @@ def test_a_generator_is_stored_as_its_list_although_its_models_exceed_the_limit(
     assert codec.dump(map(row, range(1_000)))[0] == codec.dump(list(map(row, range(1_000))))[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MODELS)
 def test_items_that_were_held_compressed_are_stored_as_those_of_a_list(name: str) -> None:
     annotation, make = MODELS[name]

@@ -28,17 +28,20 @@ def test_a_value_comes_back_the_same_on_the_first_pass_and_on_replay(name: str) 
     assert observed(back) == observed(Codec[Any](annotation, "value").load(data.decode())) == observed(make())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STORED)
 def test_a_stored_value_is_strict_json(name: str) -> None:
     annotation, make = STORED[name]
     json.loads(dumped(annotation, make()), parse_constant=pytest.fail)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STORED)
 def test_a_type_that_can_be_stored_has_a_json_schema(name: str) -> None:
     json.dumps(Codec[Any](STORED[name][0], "value").schema())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MODELS)
 @pytest.mark.parametrize("by_name", [True, False], ids=["message", "answer"])
 def test_a_value_comes_back_the_same_through_the_type_of_its_receiver(name: str, by_name: bool) -> None:

@@ -61,6 +61,7 @@ async def test_messages_and_answers_come_back_the_same_over_http(name: str) -> N
     assert seen == [observed(make())] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("items", [10_000, 100_000], ids=["whole", "downloaded"])
 async def test_a_large_value_keeps_its_annex_over_http(items: int) -> None:
     def make() -> Any:
@@ -86,6 +87,7 @@ async def test_a_schedule_keeps_the_unset_fields_of_its_input() -> None:
         assert (await (await here.backend.get(run.id)).result).model_fields_set == {"name"}
 
 
+@pytest.mark.slow
 async def test_an_edit_keeps_its_unset_fields() -> None:
     @workflow(name="stored.edited")
     async def edited(ctx: Context) -> Change:

@@ -37,6 +37,7 @@ def echo(value, payload: dict, *more, **named):
     return [value, payload, list(more), named]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", VALUES, ids=repr)
 def test_a_value_keeps_its_type_as_an_argument_and_as_a_result(osp, value):
     call = value, {"all": [value] * 50}, value

@@ -22,6 +22,8 @@ from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
 from tests.values.test_retries import WORLD, _fresh_world, behind_a_failure, outcome, question, transfer  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 
 def unusual(folder, checkout, *words):
     """The runs of the program that did not simply complete without an effect."""
@@ -39,18 +41,15 @@ def released(tmp_path_factory):
     return folder
 
 
-@pytest.mark.slow
 def test_runs_continue_after_pandas_is_upgraded_and_a_package_is_installed(tmp_path):
     unusual(tmp_path, ROOT, "start", "libs", "2")
     assert unusual(tmp_path, ROOT, "continue", "site-packages", "3") == {}
 
 
-@pytest.mark.slow
 def test_runs_of_a_release_continue_with_the_same_libraries(released, tmp_path):
     assert unusual(shutil.copytree(released, tmp_path / "runs"), ROOT, "continue", "libs", "2") == {}
 
 
-@pytest.mark.slow
 def test_only_a_retry_asks_about_a_frame_that_a_release_saw_in_other_storage(released, tmp_path):
     seen = unusual(shutil.copytree(released, tmp_path / "runs"), ROOT, "continue", "site-packages", "3")
     assert seen == {f"fails: {call}": ["asks"] for call in ("frame", "frame in a closure", "hosted frame")}

@@ -65,6 +65,7 @@ def test_another_programs_database(osp: Osp, folder: Path) -> None:
     assert (folder / "other.db").read_bytes() == before
 
 
+@pytest.mark.slow
 def test_an_older_schema_is_left_as_it_is(osp: Osp, folder: Path) -> None:
     """Looking brings nothing up to date; the next start does, and says so."""
     kept = Path(__file__).resolve().parents[2] / "sqlite" / "schema-1.sql"

@@ -18,6 +18,7 @@ def start(osp: Osp, number: str) -> str:
     return run_id
 
 
+@pytest.mark.slow
 def test_a_message_reaches_the_runs_that_wait_for_its_key(osp: Osp) -> None:
     """The same id counts once, and a started run that comes to its wait later gets it too."""
     run_id = start(osp, "7")

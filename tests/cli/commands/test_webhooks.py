@@ -7,6 +7,7 @@ from tests.cli.conftest import Osp
 URL = "https://ci.example.org/hooks"
 
 
+@pytest.mark.slow
 def test_a_webhook_is_added_listed_switched_and_removed(osp: Osp) -> None:
     """Its secret is the output of the first command, and nowhere else."""
     added = osp("webhook", "add", "ci", URL, "--event", "run.failed")

@@ -14,6 +14,7 @@ def run(osp: Osp, target: str, text: str, *words: str) -> Any:
     return osp("run", f"flow.py:{target}", *words, "--answers", "answers", "--no-wait", "--quiet")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [

@@ -8,6 +8,7 @@ from tests.cli.conftest import Osp
 from tests.cli.terminal import InBackground, OnTerminal
 
 
+@pytest.mark.slow
 def test_a_person_is_asked_for_input_approval_and_answers(folder: Path) -> None:
     """Everything is asked in the terminal; what makes no sense is asked again."""
     with OnTerminal(folder, "run", "flow.py:publish") as terminal:

@@ -73,6 +73,7 @@ async def test_only_changed_code_with_an_unread_message_wakes_a_run_and_only_onc
             assert await wakes(client, run) == expected
 
 
+@pytest.mark.slow
 async def test_each_move_to_another_version_is_logged_once(deployed):
     for version in ("1", "2", "2", "1", None, None):
         async with deployed(version) as (client, run):

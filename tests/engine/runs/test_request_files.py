@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from osprotocol import Context, File, connect, workflow
 from osprotocol._foundation import limits
 from tests.sqlite.test_large_values import stored, until_it
@@ -38,6 +40,7 @@ async def test_a_backup_has_the_files(tmp_path):
         assert (await request.read_file("invoice.txt")).data == b"500"
 
 
+@pytest.mark.slow
 async def test_old_chapters_take_their_files_and_leave_those_of_newer_ones(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "EARLIER_EVENTS_PER_RUN", 20)
     monkeypatch.setattr("osprotocol._engine.runs.chapters._AT_ONCE", 10)

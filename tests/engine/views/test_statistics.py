@@ -22,6 +22,8 @@ from osprotocol.protocol.statistics import Statistics
 from osprotocol.testing import VirtualClock
 from tests.store.stores import sqlite_of
 
+pytestmark = pytest.mark.slow
+
 HOUR = timedelta(hours=1)
 
 

@@ -42,6 +42,7 @@ async def test_a_failed_run_is_told_with_the_command_that_helps(caplog: pytest.L
     assert re.fullmatch(line, record.getMessage())
 
 
+@pytest.mark.slow
 async def test_equal_failures_are_counted(caplog: pytest.LogCaptureFixture) -> None:
     """The first three as they come, then how many more; none is left out."""
     async with testing.connect() as client:

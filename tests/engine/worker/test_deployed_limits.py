@@ -82,6 +82,7 @@ async def test_a_limit_that_is_defined_after_the_connection_applies_at_once(tmp_
         assert await begun(client) == 1
 
 
+@pytest.mark.slow
 async def test_more_are_admitted_than_one_commit_takes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """No run has to end for that."""
     monkeypatch.setattr(admission, "_AT_ONCE", 2)
@@ -156,6 +157,7 @@ async def test_a_key_changes_with_the_code_around_it(tmp_path: Path, old: dict[s
         assert await begun(client) == 3
 
 
+@pytest.mark.slow
 def test_the_same_code_has_the_same_limit_in_every_process(tmp_path: Path) -> None:
     """The order of a set literal differs between these processes."""
     write(tmp_path / "flows.py")

@@ -84,15 +84,18 @@ async def check_shares(database, batch, monkeypatch, selected=None):
         assert max(pages(found)) <= 2 * RUNS // WORKERS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", BATCHES)
 async def test_each_worker_takes_about_its_share(tmp_path, batch, monkeypatch):
     await check_shares(tmp_path / "runs.db", batch, monkeypatch)
 
 
+@pytest.mark.slow
 async def test_workers_that_selected_a_workflow_share_its_children(tmp_path, monkeypatch):
     await check_shares(tmp_path / "runs.db", children, monkeypatch, frozenset({"shared-book"}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch", BATCHES)
 async def test_a_worker_takes_what_the_others_have_no_room_for(tmp_path, batch, monkeypatch):
     monkeypatch.setattr(fair_share, "_PAUSE_S", 0.01)

@@ -77,6 +77,7 @@ async def test_ten_thousand_parked_runs_are_answered_after_a_restart(tmp_path: P
     await _answer_all(tmp_path / "runs.db", 10 * _RUNS)
 
 
+@pytest.mark.slow
 async def test_a_restart_loads_no_waiting_run(tmp_path: Path) -> None:
     """A process that opens a database of waiting runs has none of them in memory until something happens to one."""
     await _park(tmp_path / "runs.db", 100)

@@ -20,6 +20,7 @@ def _own_workflows():
 def cut() -> None: ...
 
 
+@pytest.mark.slow
 async def test_no_path_lets_a_worker_claim_a_run_of_another_queue():
     """Neither a start, a timer, an answer, an automatic retry nor a retry by hand."""
     failures = [ValueError(), ValueError()]

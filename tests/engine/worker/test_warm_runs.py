@@ -20,6 +20,8 @@ from osprotocol._store.reader import Reader
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
 from tests.processes.waiting import until
 
+pytestmark = pytest.mark.slow
+
 LONG = 25
 """Turns that make a run long enough to be kept."""
 

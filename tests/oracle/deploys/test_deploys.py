@@ -7,6 +7,8 @@ from tests.oracle.deploys.search import check, judged
 from tests.oracle.deploys.stories import Story
 from tests.oracle.deploys.trees import Node
 
+pytestmark = pytest.mark.slow
+
 STEP, SLEEP, MESSAGE, REJECTED = Node("step", 1), Node("sleep", 2), Node("message", 3), Node("approval", 7)
 SLOW = Node("slow", 4)
 COLLECTED = Node("collect", 20, ((Node("outage", 21), STEP),))
@@ -45,7 +47,6 @@ def test_nothing_is_repeated_or_dropped_when(name: str) -> None:
     assert fault is None, str(STORIES[name])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 300, 50))
 def test_edited_programs_repeat_and_drop_nothing(first: int) -> None:
     reached = [check(seed) for seed in range(first, first + 50)]

@@ -138,6 +138,7 @@ async def test_a_message_that_loses_reaches_a_wait_that_is_open_already() -> Non
             assert await (await worker.get(execution.id)).result == [[1, None], [None, "late"]]
 
 
+@pytest.mark.slow
 async def test_a_child_run_that_loses_is_cancelled_wherever_the_process_crashes() -> None:
     effects: list[str] = []
 

@@ -61,6 +61,7 @@ async def test_a_plain_accept_is_for_one_position(app):
     assert app.request.payload["key"] == "2"
 
 
+@pytest.mark.slow
 async def test_alike_holds_at_every_position_through_later_deploys(app):
     await edit(app, LOOP.format("to, 'a'"), LOOP.format("to, 'b'") + WAIT)
     await app.answer(ALIKE)

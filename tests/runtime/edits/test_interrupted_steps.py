@@ -2,6 +2,8 @@
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 CHARGE = "await ctx.step(charge)"
 INSERTED = f"await ctx.step(screen)\n{CHARGE}"
 PATCHED = f"if ctx.patched('screen'):\n    {INSERTED}"

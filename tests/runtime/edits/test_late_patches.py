@@ -36,6 +36,7 @@ async def test_each_run_goes_the_way_that_it_went(app, code):
     assert await results(app, *codes) == [False, True]
 
 
+@pytest.mark.slow
 async def test_many_late_patches_are_told_apart(app):
     code = "new = []\nfor n in range(8):\n    new.append({})\n    await ctx.step(charge, [n, new[-1]])"
     codes = [f"{code.format(one)}{WAIT}\nreturn sum(new)" for one in (False, "n > 4", True, "ctx.patched(f'p{n}')")]

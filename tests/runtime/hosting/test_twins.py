@@ -440,6 +440,7 @@ async def test_a_task_that_had_no_answer_yet_takes_none_of_another(prompt, has_t
             assert await (await second.get(execution.id)).result == ["a", "b"]
 
 
+@pytest.mark.slow
 async def test_a_mix_up_that_shows_later_stops_the_run():
     """The task of a pool asks about a new item where it had an old one, which another task then asks about."""
     passes = Passes()

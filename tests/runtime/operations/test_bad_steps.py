@@ -83,6 +83,7 @@ async def test_a_forked_child_cannot_use_the_client(what: str, tmp_path: Path) -
         assert await (await client.create_run(forking, what).start()).result == "ForkedProcessError"
 
 
+@pytest.mark.slow
 async def test_a_fork_leaves_the_parent_unharmed(tmp_path: Path) -> None:
     """After a child has tried to use the client, the parent's runs and commits go on as before."""
     async with connect(tmp_path / "runs.db", durability="off") as client:

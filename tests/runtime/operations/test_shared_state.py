@@ -416,6 +416,7 @@ async def test_data_that_other_runs_have_changed_since_is_left_as_it_is():
     assert (await replayed(code, lambda: stock))[0] == {"left": 3, "sold": ["a"]}
 
 
+@pytest.mark.slow
 async def test_data_that_has_another_shape_after_a_deploy_stops_the_run():
     shapes = [{"cart": []}, {"basket": []}]
 
@@ -464,6 +465,7 @@ def shape(root):
 EDITS = st.lists(st.tuples(st.sampled_from(["put", "drop", "front"]), *[st.integers(0, 20)] * 3), max_size=6)
 
 
+@pytest.mark.slow
 @settings(max_examples=200, derandomize=True, deadline=None)
 @given(st.lists(EDITS, max_size=4))
 def test_any_edits_of_nested_data_are_made_again(steps):

@@ -108,6 +108,7 @@ async def test_the_check_leaves_an_iterable_input_unread() -> None:
         assert await (await taking(Iterable[Old]).start(Old(amount=n) for n in range(3))).result == 3
 
 
+@pytest.mark.slow
 async def test_a_person_can_accept_the_loss() -> None:
     taking(Old)
     async with testing.connect(autojump=False) as client:

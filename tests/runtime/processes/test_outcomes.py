@@ -13,6 +13,8 @@ from osprotocol import Context, Retry, step, testing, workflow
 from osprotocol.errors import StepFailedError
 from tests.runtime.processes import steps
 
+pytestmark = pytest.mark.slow
+
 FAILURES = ["declared", "os", "validation", "group", "exit", "local", "terminal", "later", "cancelled"]
 CALLS: dict[str, tuple[Any, ...]] = {
     "model with a loss": (steps.account, "ann"),

@@ -59,6 +59,7 @@ async def test_a_map_reuses_one_process_for_each_core(monkeypatch: pytest.Monkey
     assert not [one for one in used if is_alive(one)]
 
 
+@pytest.mark.slow
 async def test_a_timeout_kills_the_group_before_the_retry_and_spares_who_waits(marker: Path) -> None:
     async with testing.connect(autojump=False) as client:
         hung, waiting = await hangs.start(marker, 60), await pids.start(1)
@@ -158,6 +159,7 @@ async def test_a_process_that_dies_while_idle_fails_no_step() -> None:
         assert await (await pids.start(1)).result != [first]
 
 
+@pytest.mark.slow
 async def test_what_a_step_reports_arrives(caplog: pytest.LogCaptureFixture) -> None:
     async with testing.connect() as client:
         execution = await calls.start("report", [])
@@ -255,5 +257,6 @@ async def test_verify_executes_the_step_in_processes() -> None:
     assert await testing.verify(verified) == 6
 
 
+@pytest.mark.slow
 async def test_verify_calls_a_stand_in_in_a_thread() -> None:
     assert await testing.Verifier(stand_ins={steps.pid: lambda: 7}).verify(calls, "pid", []) == 7

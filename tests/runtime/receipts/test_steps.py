@@ -108,6 +108,7 @@ async def test_a_run_that_is_cancelled_between_tries_keeps_its_receipt_for_a_ret
     assert rows(engine) == 1
 
 
+@pytest.mark.slow
 async def test_verify_finds_a_transactional_step_safe_to_repeat(engine):
     def reset():
         with engine.begin() as connection:
@@ -118,6 +119,7 @@ async def test_verify_finds_a_transactional_step_safe_to_repeat(engine):
     assert rows(engine) == 1
 
 
+@pytest.mark.slow
 async def test_a_stand_in_opens_no_transaction():
     book = step(transaction=sessionmaker())(add_entry)
     assert await testing.Verifier(stand_ins={book: lambda: None}).verify(one_step(book)) is None

@@ -14,6 +14,8 @@ from osprotocol.server.agents import tools
 from tests.server.agents.calls import FORMS, LINKS, TASKS, agents, call, mcp, text_of
 from tests.server.security.world import World
 
+pytestmark = pytest.mark.slow
+
 pytest.importorskip("mcp", reason="the extra [mcp] is not installed")
 
 

@@ -21,6 +21,8 @@ from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.channels.messages import Listing, NotificationMessage
 from tests.server.channels.test_channels import LINK, letter, settings
 
+pytestmark = pytest.mark.slow
+
 SMTP = "smtp://mail.invalid?from=runs@example.org"
 ENCODED = "=?utf-8?q?Acme=0D=0AReply-To:_x@example.org?="
 PARTS = [ENCODED, "=?utf-8?b?DQpCY2M6IHg=?=", "=?", "?=", "\r\n", "\n", "\x85", "\u2028", "Bcc: x", "é", "x" * 80, ";"]

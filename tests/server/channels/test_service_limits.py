@@ -23,6 +23,7 @@ __all__ = ["posted"]
 SMS = "clicksend://user:key@15551230000"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", ["word ", "*_<&>. ", "😀"])
 @pytest.mark.parametrize(
     ("url", "limit"),

@@ -50,6 +50,7 @@ def test_joiners_outside_an_emoji_are_marked() -> None:
     assert 'class="mark"' not in visible("👩‍🔧")
 
 
+@pytest.mark.slow
 @given(st.text())
 def test_nothing_in_a_text_is_markup(text: str) -> None:
     """Angle brackets come only from elements of our own."""

@@ -67,6 +67,7 @@ async def metric(made, name):
     return [float(line.split()[-1]) for line in lines if line.startswith(name)]
 
 
+@pytest.mark.slow
 async def test_a_blocked_event_loop_shows_everywhere() -> None:
     async with server_and_worker() as (made, _):
         pass_time(made, 12)
@@ -76,6 +77,7 @@ async def test_a_blocked_event_loop_shows_everywhere() -> None:
         assert await metric(made, "osp_worker_blocked_seconds") == [12]
 
 
+@pytest.mark.slow
 async def test_a_long_step_in_a_thread_is_no_blocked_event_loop() -> None:
     async with server_and_worker() as (made, beat):
         pass_time(made, 600)
@@ -98,6 +100,7 @@ async def test_an_idle_worker_of_an_earlier_release_is_not_blocked() -> None:
         assert [one.problem for one in await made.client.workers()] == [None, None]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("limit", "level"), [(1, "note"), (0, "bad")])
 async def test_abandoned_threads_are_reported(limit, level, monkeypatch) -> None:
     monkeypatch.setattr(limits, "ABANDONED_THREADS", limit)

@@ -10,6 +10,8 @@ from tests.server.security.test_start import check
 from tests.server.security.world import BASE, OURS, world
 from tests.services.opening import ahead
 
+pytestmark = pytest.mark.slow
+
 OPS = ServerSettings(public_url=f"{BASE}/ops/")
 CROSS_SITE = {"Sec-Fetch-Site": "cross-site"}
 

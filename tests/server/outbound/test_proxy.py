@@ -145,6 +145,7 @@ def _leaky_tunnel() -> Iterator[None]:
         gc.collect()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_leaky_tunnel")
 async def test_sign_in_and_slack_use_it() -> None:
     heads = list[str]()

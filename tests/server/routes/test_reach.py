@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+import pytest
+
 from osprotocol.server.settings import ChannelSettings, ServerSettings
 from tests.mailing import MailServer
 from tests.server.routes.test_deciding import sent
@@ -63,6 +65,7 @@ async def test_test_notifications_are_limited() -> None:
         assert answers == [200] * 10 + [429]
 
 
+@pytest.mark.slow
 async def test_metrics_say_how_people_keep_up() -> None:
     """Tries by channel, and the time until decisions."""
     async with MailServer() as mail, mailing(mail) as it:

@@ -168,6 +168,7 @@ async def test_an_event_that_does_not_fit_is_acknowledged_recorded_and_can_be_se
         assert (await post(made, "/webhooks/shop", body, stripe(body, now_of(made)))).json() == {"runs": 1}
 
 
+@pytest.mark.slow
 async def test_only_an_expected_webhook_may_be_large() -> None:
     async with world() as made:
         value = {"text": "x" * 2 * BODY_BYTES}

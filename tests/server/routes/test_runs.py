@@ -111,6 +111,7 @@ async def test_idempotency_key_of_options() -> None:
         assert "location" not in second.headers
 
 
+@pytest.mark.slow
 async def test_list_filters() -> None:
     """Every filter of the list counts."""
     async with world() as made:
@@ -137,6 +138,7 @@ async def test_list_filters() -> None:
             assert await listed(**{name: value for name, value in asked.items() if value is not None}) == found
 
 
+@pytest.mark.slow
 async def test_pages_hold_every_run_once() -> None:
     """Following `nextCursor` gives every run once, newest first."""
     async with world() as made:

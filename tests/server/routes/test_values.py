@@ -11,6 +11,8 @@ from osprotocol.server.http.middleware import BODY_BYTES
 from tests.server.routes.samples import API, call
 from tests.server.security.world import World, world
 
+pytestmark = pytest.mark.slow
+
 TOKEN = "ghp_" + "a1B2" * 9
 PAGE = "é" * 100_000
 
@@ -119,7 +121,6 @@ async def test_a_stream_sends_previews_to_a_caller_that_prefers_them():
         assert len(event["data"]["input"]["value"]) < 512
 
 
-@pytest.mark.slow
 async def test_a_page_of_events_ends_at_16_mib_and_the_next_one_has_the_rest():
     async with world() as made:
         for _ in range(9):

@@ -65,6 +65,7 @@ async def test_nobody_allows_an_address_inside_over_http() -> None:
         assert inside.connections == 0
 
 
+@pytest.mark.slow
 async def test_the_age_of_what_waits_is_a_metric() -> None:
     """For each webhook."""
     async with world() as made:

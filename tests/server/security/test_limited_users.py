@@ -21,6 +21,8 @@ from tests.server.agents.calls import call, mcp
 from tests.server.security.test_routes import declared
 from tests.server.security.world import ROLES, RawStream, World, world
 
+pytestmark = pytest.mark.slow
+
 MARKER = "zebra"
 """Is in everything that belongs to the other team."""
 HIDDEN = f"{MARKER}-payroll"
@@ -160,7 +162,6 @@ async def leaks_in_all_pages(made: Teams, http: httpx2.AsyncClient) -> AsyncIter
             yield address, found
 
 
-@pytest.mark.slow
 async def test_no_route_tells_of_another_workflow() -> None:
     """It walks all routes of the application, so a new one is covered too."""
     async with teams() as made:

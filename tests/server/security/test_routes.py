@@ -133,6 +133,7 @@ async def test_only_a_few_routes_are_public() -> None:
         assert public == PUBLIC
 
 
+@pytest.mark.slow
 async def test_strangers_get_nothing() -> None:
     """Without a token or session every route that is not public answers 401, and pages send to the sign-in."""
     async with world() as it:
@@ -300,6 +301,7 @@ async def test_a_thing_named_like_a_public_path_is_not_public(name: str) -> None
             assert (await http.get(path)).status_code == 401
 
 
+@pytest.mark.slow
 async def test_a_page_of_another_site_is_refused_before_routing() -> None:
     """A foreign Origin is refused on every route, whoever is signed in, paths that do not exist included."""
     async with world() as it:

@@ -19,6 +19,8 @@ from osprotocol.workflow import find_workflow as _workflow
 from tests.server.routes.samples import QUICK, call, lines_of, on_a_port, started, stream, until
 from tests.server.security.world import RawStream, World, world
 
+pytestmark = pytest.mark.slow
+
 MANY = ServerSettings(streams=300, streams_per_person=300)
 VIEWER = Principal("viewer", frozenset((Role.OPERATOR,)), "token x")
 
@@ -105,7 +107,6 @@ async def test_what_steps_send_is_told_without_secrets() -> None:
     assert seen[-1]["event"] == "end"
 
 
-@pytest.mark.slow
 async def test_many_reconnects_miss_nothing() -> None:
     """A stream cut after every few events and resumed gives each event of all runs once, in order."""
     async with world() as made, on_a_port(made, MANY) as address:
@@ -134,7 +135,6 @@ async def test_many_reconnects_miss_nothing() -> None:
         assert seen == cursors
 
 
-@pytest.mark.slow
 async def test_many_streams_see_the_same() -> None:
     """Streams that begin at different times each get everything after where they began, in order."""
     async with world() as made, on_a_port(made, MANY) as address:
@@ -329,7 +329,6 @@ class StuckStream(RawStream):
             await asyncio.Event().wait()
 
 
-@pytest.mark.slow
 async def test_a_client_that_does_not_read_loses_its_place_and_others_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its connection closes, and another stream misses nothing."""
     monkeypatch.setattr("osprotocol.server.streaming.stream._STUCK_S", 0.01)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.mailing import MailServer
 from tests.server.console.reading import form_in
 from tests.server.routes.test_deciding import asked
@@ -45,6 +47,7 @@ async def test_only_admins_choose_for_others() -> None:
         assert "@finance" not in await page_after(it, "approver", action="add", **ANN)
 
 
+@pytest.mark.slow
 async def test_a_request_names_who_was_not_notified() -> None:
     """Not if the server has no channels."""
     async with MailServer() as mail, mailing(mail) as it:

@@ -146,6 +146,7 @@ def test_every_value_is_drawn_with_elements_of_ours_only(value: Any) -> None:
     assert "<" not in left
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.text("abc", min_size=1), st.text("xyz", min_size=1, max_size=200)))
 def test_every_text_is_on_the_page(value: dict[str, str]) -> None:
     """Nothing is dropped."""

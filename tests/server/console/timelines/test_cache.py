@@ -46,6 +46,7 @@ async def everything(ctx: Context) -> None:
     await ctx.step(refuse)
 
 
+@pytest.mark.slow
 async def test_the_page_of_a_long_run_reads_no_results(monkeypatch: pytest.MonkeyPatch) -> None:
     """It would have to load and clean all that the steps returned, to show when they ended."""
     read, made = list[str](), events.wire_event
