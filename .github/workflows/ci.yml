@@ -20,13 +20,14 @@ jobs:
   make:
     name: ${{ matrix.targets }} (${{ matrix.python }}, ${{ matrix.os }})
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
         include:
           - { os: ubuntu-latest, python: "3.11", targets: check test test-counts }
           - { os: ubuntu-latest, python: "3.14", targets: test test-django-newest }
+          - { os: ubuntu-latest, python: "3.11", targets: test-slow }
           - { os: ubuntu-latest, python: "3.11", targets: test-postgres }
           - { os: ubuntu-latest, python: "3.11", targets: test-agents }
           - { os: ubuntu-latest, python: "3.11", targets: test-wheel site }
@@ -41,6 +42,6 @@ jobs:
           python-version: ${{ matrix.python }}
           cache: pip
           cache-dependency-path: constraints.txt
-      - if: matrix.targets == 'test-postgres'
-        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends pgbouncer
+      - if: matrix.targets == 'test-postgres' || matrix.targets == 'test-slow'
+        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends pgbouncer redis-server
       - run: make ${{ matrix.targets }}
