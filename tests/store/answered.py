@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol import Context, RunOptions, connect, task, workflow
+from osprotocol import Context, connect, task, workflow
 from osprotocol._engine.views.queues import _Group
 from osprotocol.connect import connect_hooked
 from tests.services.opening import engine_of
@@ -31,7 +31,7 @@ async def check_answered_runs_go_before_newer_ones(url: Any) -> None:
                     if event.type == "run.parked":
                         break
         began_at = engine_of(client).clock.now()
-        last = await client.start(newer.with_options(RunOptions(head_start_ms=-3_600_000)), "patient")
+        last = await client.start(newer.with_options(head_start=-3_600), "patient")
         await client.start(newer, "newer")
         await client.start(newer.with_options(head_start=3_600), "urgent")
         engine = engine_of(client)

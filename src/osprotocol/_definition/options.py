@@ -11,6 +11,7 @@ from typing import Any
 
 from osprotocol._definition.transactions import TransactionSource
 from osprotocol._foundation.clock import SystemClock
+from osprotocol._foundation.limits import DURATION_MS
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 from osprotocol.protocol._camel import to_camel
@@ -175,7 +176,7 @@ def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -
     if "retry" in changes:
         changes["retry"] = _retry(changes["retry"], f"{owner}.retry")
     if "head_start" in changes:
-        changes["head_start_ms"] = span_ms(changes.pop("head_start"), f"{owner}.head_start")
+        changes["head_start_ms"] = span_ms(changes.pop("head_start"), f"{owner}.head_start", least=-DURATION_MS)
     if isinstance(changes.get("start_at"), int | float | str):
         changes["start_at"] = given_span(changes["start_at"], f"{owner}.start_at")
     if "expires" in changes and not isinstance(changes["expires"], datetime):

@@ -83,7 +83,9 @@ def reject_dict(value: object, class_name: str, option: str) -> None:
         raise InvalidOptionError(option, f"cannot be a dict; write {class_name}({arguments:.200})") from None
 
 
-def given_span(value: Any, option: str, kinds: str = "a timedelta or a number of seconds") -> timedelta:
+def given_span(
+    value: Any, option: str, kinds: str = "a timedelta or a number of seconds", *, least: int = 0
+) -> timedelta:
     """A duration as people write it: ``"1h 30m"``, or a number of seconds. What is far out of range stays so.
 
     Raises:
@@ -95,7 +97,7 @@ def given_span(value: Any, option: str, kinds: str = "a timedelta or a number of
         value = seconds
     if isinstance(value, bool) or not isinstance(value, int | float) or value != value:  # no number
         raise InvalidOptionError(option, f"must be {kinds}, not {value!r:.60}")
-    return timedelta(milliseconds=max(-1, min(value * 1_000, 2 * limits.DURATION_MS)))
+    return timedelta(milliseconds=max(2 * min(least, 0) - 1, min(value * 1_000, 2 * limits.DURATION_MS)))
 
 
 def span_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> int | None:
@@ -104,7 +106,7 @@ def span_ms(value: float | timedelta | None, option: str, *, least: int = 0) -> 
     Raises:
         InvalidOptionError: it is no duration, too short, or over DURATION_MS.
     """
-    return None if value is None else duration_ms(given_span(value, option), option, least=least)
+    return None if value is None else duration_ms(given_span(value, option, least=least), option, least=least)
 
 
 def duration_ms(value: int | timedelta | None, option: str, *, least: int = 0) -> int | None:
