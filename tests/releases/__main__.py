@@ -6,7 +6,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from tests.releases import agent_runs, clients, databases, migrations, surface
+from tests.releases import agent_runs, clients, databases, evidence, migrations, surface
 from tests.releases.catalog import RECORDED, RELEASES, check_out, is_in_history
 
 
@@ -25,7 +25,8 @@ def main():
             part.record(checkout, folder)
         shutil.copytree(folder, RECORDED / revision)
     (RECORDED / "releases.txt").write_text("\n".join([*RELEASES, revision, ""]), encoding="utf-8")
-    parser.exit(message=f"Recorded {revision}. Run the tests, and commit {RECORDED}.\n")
+    warnings = evidence.warnings_about(evidence.published(), RELEASES[-1])
+    parser.exit(message="\n".join([f"Recorded {revision}. Run the tests, and commit {RECORDED}.", *warnings, ""]))
 
 
 if __name__ == "__main__":
