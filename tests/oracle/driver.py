@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -47,6 +48,15 @@ class Ending:
 
     status: Literal["completed", "failed", "rejected", "attention", "stuck"]
     text: str
+
+    @property
+    def names_rejection(self) -> bool:
+        return bool(re.search(r"\b(InvalidValueError|WorkflowDefinitionError)\b", self.text))
+
+    @property
+    def is_outage(self) -> bool:
+        """Whether a retry helps. It would also repeat a step whose result was rejected, after its effect."""
+        return "outage" in self.text and not self.names_rejection
 
 
 @dataclass
@@ -184,7 +194,7 @@ class _Shift:
                 continue
             if all([(await run.refresh()).status.is_final for run in runs]) and not await _has_started_runs(worker):
                 if not history.is_retried:
-                    history.failed = [run.id for run in runs if "outage" in (await _ending(worker, run)).text]
+                    history.failed = [run.id for run in runs if (await _ending(worker, run)).is_outage]
                 if not any(run.id in history.failed for run in runs):
                     break
                 self.recover()

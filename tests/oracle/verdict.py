@@ -13,7 +13,6 @@ from tests.oracle.cases import Program
 from tests.oracle.driver import Effect, Ending, History
 from tests.oracle.reference import Expected
 
-_REJECTION = re.compile(r"\b(InvalidValueError|WorkflowDefinitionError)\b")
 _SHOWN = 600
 
 
@@ -65,7 +64,7 @@ def _is_allowed(program: Program, ending: Ending, history: History) -> bool:
         return history.is_retried and bool(named(program.doubtful))
     if ending.status == "failed" and named(program.spent) and "not tried again" in ending.text:
         return True
-    if ending.status == "stuck" or not _REJECTION.search(ending.text):
+    if ending.status == "stuck" or not ending.names_rejection:
         return False
     called = {effect.entry.partition("(")[0] for effect in history.ledger}
     if unsupported := named(program.unsupported):

@@ -1,0 +1,32 @@
+"""Programs that collect a failure, and that the long search has found."""
+
+from __future__ import annotations
+
+from tests.oracle.cases import Case, Program
+from tests.oracle.search import Oracle
+
+_AFTER_A_FAILURE = """
+async def send():
+    effect('send', 'mail', down=['mail'])
+
+def note(value):
+    effect('note', value)
+    return value
+
+@workflow
+async def main(ctx, at, given):
+    errors = []
+    try:
+        await ctx.step(send)
+    except Exception as error:
+        errors.append(outage(error))
+    result = await {}
+    if errors:
+        raise ExceptionGroup('failed', errors)
+    return result
+"""
+
+
+def test_a_run_that_a_rejected_value_has_ended_is_not_retried() -> None:
+    program = Program(_AFTER_A_FAILURE.format("ctx.step(note, float('nan'))"), rejectable=True)
+    assert not Oracle().check(Case(program)).is_retried
