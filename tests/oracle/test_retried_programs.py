@@ -30,3 +30,8 @@ async def main(ctx, at, given):
 def test_a_run_that_a_rejected_value_has_ended_is_not_retried() -> None:
     program = Program(_AFTER_A_FAILURE.format("ctx.step(note, float('nan'))"), rejectable=True)
     assert not Oracle().check(Case(program)).is_retried
+
+
+def test_a_retry_tells_two_lambdas_apart_by_their_source() -> None:
+    program = Program(_AFTER_A_FAILURE.format("ctx.step((lambda: note(1)) if errors else (lambda: note(2)))"))
+    assert Oracle().check(Case(program)).is_retried

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import linecache
 import re
 import sys
 from collections.abc import Callable, Iterator
@@ -132,11 +133,14 @@ class World:
         vars(module).update(effect=self.effect, change=self.change, message=self.message, question=self.question)
         vars(module).update(serve=self.serve)
         sys.modules[_MODULE] = module
+        file = f"<program {sha256(source.encode()).hexdigest()[:16]}>"  # the engine caches lambdas by their file
+        linecache.cache[file] = len(source), None, source.splitlines(keepends=True), file
         try:
-            exec(compile(source, "<program>", "exec", dont_inherit=True), vars(module))
+            exec(compile(source, file, "exec", dont_inherit=True), vars(module))
             yield module
         finally:
             del sys.modules[_MODULE]
+            linecache.cache.pop(file, None)
 
 
 def outage(error: Exception) -> Exception:
