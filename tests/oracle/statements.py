@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
@@ -38,6 +39,8 @@ _DECLARED = (
 _SENDABLE = kinds(Storage.KEPT).filter(is_sendable)
 _DELAYS = (1, 2, 3, 5, 8)
 _BETWEEN, _EARLY = 4, 20
+_TIMER = re.compile(r"^ctx\.sleep|^branch|timeout=")
+_ANSWER_DELAY = re.compile(r"(f'[^']*', )(?=\d)")
 
 
 def indented(lines: Lines) -> Lines:
@@ -253,6 +256,9 @@ class StatementWriter(CallWriter):
         lines: Lines = []
         delays = self.draw(st.permutations(_DELAYS))[: self.pick((2, 3))]
         operations = [self._runner(scope, seconds, lines) for seconds in delays]
+        if scope.is_behind and _TIMER.search(operations[delays.index(min(delays))]):
+            # The timer starts over in the retry. An answer that is on its way since the first attempt would beat it.
+            operations = [_ANSWER_DELAY.sub(r"\1None if errors else ", one, 1) for one in operations]
         extra, key = self.pick((None, None, None, "early", "step", "kept")), self.name("key")
         awaited, place = f"ctx.wait_for_message('note', int, key={key})", self.pick((0, 1, 2))
         if extra == "step":

@@ -104,7 +104,9 @@ class World:
         self.expect(name, Answer(False, after, code))
         return name
 
-    def serve(self, ctx: Any, label: str, after: int, code: str, annotation: Any, timeout: float | None = None) -> Any:
+    def serve(
+        self, ctx: Any, label: str, after: int | None, code: str, annotation: Any, timeout: float | None = None
+    ) -> Any:
         """Have the run called. Returns an awaitable that publishes and replies with a description of the value."""
         name = sha256(label.encode()).hexdigest()[:16]
         self.expect(name, Answer(False, after, code, self.run_of(ctx)))
