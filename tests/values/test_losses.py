@@ -203,7 +203,11 @@ async def test_a_loss_in_a_result_fails_a_strict_workflow() -> None:
 
 
 @pytest.mark.parametrize(
-    "annotation", [Receipt, Receipt | None, list[Receipt], Paid, Arbitrary, Login, Callable[[], int], pl.LazyFrame]
+    "annotation",
+    [
+        *(Receipt, Receipt | None, list[Receipt], Paid, Arbitrary, Login, Callable[[], int], pl.LazyFrame),
+        tuple[int, Arbitrary],
+    ],
 )
 async def test_a_type_that_cannot_be_stored_fails_before_the_step_is_called(annotation: Any) -> None:
     @step(retry=3)
@@ -235,6 +239,13 @@ def test_an_optional_field_of_an_arbitrary_type_may_be_empty() -> None:
         receipt: Receipt | None = None
 
     assert Codec[Maybe](Maybe, "value").dump(Maybe())[1] == Maybe()
+
+
+@pytest.mark.parametrize(("annotation", "empty"), [(tuple[Arbitrary, ...], ()), (dict[str, Arbitrary], {})])
+def test_a_collection_of_models_with_an_arbitrary_type_may_be_empty(annotation: Any, empty: Any) -> None:
+    codec = Codec[Any](annotation, "value")
+    codec.check()
+    assert codec.dump(empty)[1] == empty
 
 
 @pytest.mark.parametrize(

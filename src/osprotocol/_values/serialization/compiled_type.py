@@ -217,9 +217,8 @@ class CompiledType:
             )
             is_function = str(kind).startswith("function-") and kind != "function-after"
             is_lenient |= is_function or (kind != "typed-dict" and bool(config.get("arbitrary_types_allowed")))
-            is_always &= (
-                kind in (*_ALWAYS, "definitions", "lax-or-strict") and node.get("required", True) and writer is None
-            )
+            is_always &= kind in (*_ALWAYS, "definitions", "lax-or-strict", "tuple") and node.get("required", True)
+            is_always &= writer is None and "variadic_item_index" not in node
             for key in INNER:
                 if key not in ("python_schema", "strict_schema", "serialization", "definitions"):
                     for inner in nodes_in(node.get(key)):
