@@ -266,11 +266,14 @@ def is_sendable(kind: Kind) -> bool:
 def wrapped(kind: Kind, wrapper: Kind) -> Kind:
     """The values of a kind, each inside a container."""
     code = wrapper.variants[0].replace("@", kind.annotation if kind.storage == Storage.KEPT else "Any")
+    annotation, storage = wrapper.annotation.replace("#", kind.annotation), max(kind.storage, wrapper.storage)
+    if storage == Storage.REJECTED_TYPE and "Parcel[" in annotation and re.search(r"\b(list|dict|deque)\[", annotation):
+        storage = Storage.REJECTED_VALUE  # the model allows arbitrary types, and an empty collection can be stored
     return replace(
         kind,
-        annotation=wrapper.annotation.replace("#", kind.annotation),
+        annotation=annotation,
         variants=tuple(code.replace("#", variant) for variant in kind.variants),
-        storage=max(kind.storage, wrapper.storage),
+        storage=storage,
         is_object=kind.is_object or wrapper.is_object,
     )
 
