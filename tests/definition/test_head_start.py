@@ -14,7 +14,7 @@ def lets_others_pass() -> None:
 
 
 def test_a_decorator_takes_a_negative_head_start():
-    assert lets_others_pass.run_options.head_start_ms == -60_000
+    assert lets_others_pass.options.head_start_ms == -60_000
 
 
 @pytest.mark.parametrize("head_start", [-600, -600.0, timedelta(minutes=-10)], ids=repr)
