@@ -134,10 +134,22 @@ async def _parked_run(path: Path) -> str:
     return execution.id
 
 
-def _damage(path: Path) -> None:
+def _damage(path: Path, change: str = "value = '77'") -> None:
     connection = apsw.Connection(str(path))
-    connection.execute("UPDATE journal SET value = '77' WHERE type = 'step.completed'")
+    connection.execute(f"UPDATE journal SET {change} WHERE type = 'step.completed'")
     connection.close()
+
+
+async def test_a_status_in_a_record_that_had_none_is_damage(tmp_path):
+    run_id = await _parked_run(tmp_path / "runs.db")
+    _damage(tmp_path / "runs.db", "status = '0'")
+    async with connect(tmp_path / "runs.db", durability="off") as client:
+        execution = await client.get(run_id)
+        await execution.approve()
+        async for event in execution.events():
+            if event.name == "attention":
+                break
+        assert [request.payload["reason"] for request in execution.requests] == ["damaged"]
 
 
 async def test_a_run_with_a_damaged_journal_awaits_attention(tmp_path: Path) -> None:

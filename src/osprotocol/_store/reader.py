@@ -159,8 +159,7 @@ def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
     if row is None:
         return None
     *columns, stored = row
-    event = event_of_row(columns)
-    return event if checksum(state.key, event) == stored else None
+    return event_of_row(columns) if checksum(state.key, columns) == stored else None
 
 
 def _result_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:

@@ -132,8 +132,8 @@ class LogRow(NamedTuple):
     position: str | None = None
 
 
-def checksum(run: int, event: Event) -> int:
-    """Return the checksum that reveals damage to an event's row."""
+def checksum(run: int, event: Sequence[Any]) -> int:
+    """Return the checksum of an event. Verify it on the row's columns, since `event_of_row` drops a damaged status."""
     number, at, type, status, position, name, digest, _, value, _ = event
     text = f"{run}|{number}|{at}|{type}|{status}|{position}|{name}|{digest}|{value}"
     return zlib.crc32(text.encode("utf-8", "surrogatepass"))
@@ -339,7 +339,7 @@ class Transaction(ABC):
         try:
             for _, run, *columns, stored in self.iter_rows("events_of_run", key, first - 1, ALL_ROWS):
                 event = event_of_row(columns)
-                if checksum(run, event) != stored or event.number != first + len(events):
+                if checksum(run, columns) != stored or event.number != first + len(events):
                     raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
                 events.append(event)
         except self.damages as error:

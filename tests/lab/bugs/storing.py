@@ -87,7 +87,7 @@ BUGS = (
         "checksums are not compared",
         "a run goes on with a result that the disk has changed",
         _TRANSACTION,
-        "if checksum(run, event) != stored or event.number != first + len(events):",
+        "if checksum(run, columns) != stored or event.number != first + len(events):",
         "if event.number != first + len(events):",
         Cases("bit_rot", 40),
         r"went on although its journal is not as it was",

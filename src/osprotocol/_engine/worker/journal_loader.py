@@ -87,6 +87,6 @@ def _rows(key: int, first: int, most: int, reader: Reader) -> list[tuple[Any, ..
 def _checked(key: int, number: int, row: tuple[Any, ...]) -> Event:
     _id, _run, *columns, stored = row
     event = event_of_row(columns)
-    if event.number != number or checksum(key, event) != stored:
+    if event.number != number or checksum(key, columns) != stored:
         raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
     return event
