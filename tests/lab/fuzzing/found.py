@@ -44,5 +44,10 @@ FOUND: dict[str, tuple[bytes, ...]] = {
         joined("0", "/runs", b"text=\xff"),
         joined("0", "/runs/DONE/events", "", b"accept: text/event-stream\nlast-event-id: \xb2"),
     ),
-    "row": (joined(b"\x07\0", '{"number":1}'), joined(b"\x06\0", "[]"), joined(b"\1\2", "run.retrying")),
+    "row": (
+        joined(b"\x07\0", '{"number":1}'),
+        joined(b"\x06\0", "[]"),
+        joined(b"\1\2", "run.retrying"),
+        joined(b"B\x07", "text"),  # a mismatch, whose code is imported on first use
+    ),
 }

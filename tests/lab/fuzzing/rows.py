@@ -5,7 +5,7 @@ of what they hold then, so that the damage is not seen by that. Whatever the row
 read is read or refused as damaged, and nothing is loaded or run.
 """
 
-from __future__ import annotations
+# Annotations are not postponed here: evaluating those of the steps would look like code run by an input.
 
 import asyncio
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from typing import Any
 import apsw
 
 from osprotocol import Context, step, workflow
-from osprotocol._store.transaction import checksum, event_of_row
+from osprotocol._store.transaction import checksum
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError
 from osprotocol.testing import connect
 from osprotocol.testing.client import VirtualClient
@@ -71,7 +71,7 @@ def _plant(path: Path, run: int, cell: tuple[str, str], which: int, value: str |
         except apsw.ConstraintError:
             return  # the schema holds that none can be planted
         if table == "journal":
-            connection.create_scalar_function("sum_of", lambda *row: checksum(run, event_of_row(row)), 10)
+            connection.create_scalar_function("sum_of", lambda *row: checksum(run, row), 10)
             connection.execute(f"UPDATE journal SET checksum = sum_of({_EVENT}) WHERE id = ?", (key,))
     finally:
         connection.close()
