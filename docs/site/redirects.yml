@@ -84,6 +84,7 @@ notifications.md#who-is-notified: reference/notifications.md#who-is-notified
 on-call.md#incidents: reference/incidents.md#kinds-of-incident
 on-call.md#retry-now: retries-and-timeouts.md#retry-now
 on-call.md#what-is-not-an-incident: reference/incidents.md#what-is-not-an-incident
+performance.md#where-the-time-goes: performance.md#a-task-from-blocking-code
 processes.md#supported-functions: reference/processes.md#supported-functions
 processes.md#what-differs-from-a-thread: reference/processes.md#what-differs-from-a-thread
 processes.md#when-the-process-is-killed: reference/processes.md#when-the-process-is-killed
