@@ -678,3 +678,12 @@ async def test_a_task_of_a_session_is_not_taken_for_a_run_of_an_agent():
             await run_agent(ctx, agent, "Hello.", session=session)
 
     assert await _warnings_after_a_replay(lambda ctx, agent: ctx.host(prepare_and_run(ctx, agent))) == []
+
+
+async def test_an_empty_policy_asks_about_every_tool():
+    async with EmbeddedHarness() as h:
+        model = scripted(h, "a", (0, [function_call("note", {}, call_id="a0")]))
+        agent = Agent("a", model=model, tools=[function_tool(noting(h, "paid"))])
+        execution = await h.start(flow_of(h, agent, policy={}))
+        await h.settle()
+        assert (execution.status, h.ledger) == (RunStatus.AWAITING, ["a 0"])

@@ -437,3 +437,11 @@ async def test_steps_have_names_that_people_know() -> None:
         await h.result(execution)
         names = [one.name.rpartition("-")[0] for one in await execution.steps()]
         assert names == ["Ann_s_clerk.model", "Ann_s_clerk.look_up", "Ann_s_clerk.model"]
+
+
+async def test_an_empty_policy_asks_about_every_tool():
+    async with EmbeddedHarness() as h:
+        agent = Agent(scripted(h, [call("note")]), name="a", tools=[noting(h, "paid")], capabilities=[Durable({})])
+        execution = await h.start(hosting(h, agent))
+        await h.settle()
+        assert (execution.status, h.ledger) == (RunStatus.AWAITING, ["model 0"])

@@ -125,9 +125,8 @@ async def _run(
         advice = "return the text from the tool, or pass it to the next run_agent"
         warn(f"RunConfig.input_queue is not durable: a replay lacks the messages that were added to it; {advice}")
     owns_provider = given is None or (isinstance(given, dict) and "model_provider" not in given)
-    current = Scope(
-        Options(agent.name, policy or ALLOW_ALL, model or {}, tools or {}, stream, config.model_provider), agent.name
-    )
+    rules = ALLOW_ALL if policy is None else policy
+    current = Scope(Options(agent.name, rules, model or {}, tools or {}, stream, config.model_provider), agent.name)
     current.transcript.stream = stream
     content = [agent.name, input, as_first_seen(options.get("context"))]
 

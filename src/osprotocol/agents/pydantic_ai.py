@@ -107,7 +107,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         name: str | None = None,
     ) -> None:
         super().__init__(models=models, event_stream_handler=event_stream_handler, name=name)
-        self._policy: Policy = policy or ALLOW_ALL
+        self._policy: Policy = ALLOW_ALL if policy is None else policy
         self._settings = model or StepSettings(), tools or {}
         self._streams = stream
 
