@@ -135,6 +135,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "events": event_reference.reference,
     "limits": limit_reference.reference,
     "lab": guarantees.figures,
+    "deploys": guarantees.attention_rates,
     **{name: partial(guarantees.held_by, name) for name in guarantees.HELD},
 }
 

@@ -18,18 +18,13 @@ def case(number: int, tally: Tally) -> None:
         raise Violation(str(departure)) from None
 
 
-def _finish(tally: Tally) -> None:
-    if edited := tally.marks["edited programs"]:
-        asked = tally.marks["edited programs that asked"]
-        tally.gauge("percent of edited programs that asked", round(100 * asked / edited, 1))
-
-
 HARNESS = Harness(
     name="deploys",
     title="edits under waiting and failed runs repeat no effect and drop no answer",
     case=case,
     full=9_000,
     small=12,
+    share=1_500,
     quotas={
         "edited programs": 7_500,
         "safe edits": 2_000,
@@ -50,7 +45,6 @@ HARNESS = Harness(
         "rollbacks": 100,
     },
     small_marks=("edited programs", "completed"),
-    finish=_finish,
 )
 
 if __name__ == "__main__":

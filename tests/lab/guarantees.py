@@ -187,6 +187,20 @@ def published_runs() -> list[dict[str, Any]]:
     return runs
 
 
+def _latest_results() -> dict[str, Any]:
+    return {name: result for run in published_runs() for name, result in run["harnesses"].items()}
+
+
+def attention_rates() -> str:
+    """A table of how often the programs of `deploys` asked for attention."""
+    marks = _latest_results()["deploys"]["marks"]
+    groups = {"edited programs": "Any edit", "safe edits": "A safe edit", "unchanged programs": "None"}
+    lines = ["| Change | Programs | Asked for attention |", "| --- | --: | --: |"]
+    for group, label in groups.items():
+        lines.append(f"| {label} | {marks[group]:,} | {marks.get(f'{group} that asked', 0) / marks[group]:.0%} |")
+    return "\n".join(lines) + "\n"
+
+
 def held_by(name: str) -> str:
     """What holds a guarantee, in a line for the document."""
     held = HELD[name]
@@ -197,8 +211,7 @@ def held_by(name: str) -> str:
 
 def figures() -> str:
     """A table with the latest result of each harness, then every published failure."""
-    runs = published_runs()
-    latest = {name: result for run in runs for name, result in run["harnesses"].items()}
+    runs, latest = published_runs(), _latest_results()
     cores, python, sqlite = (
         " or ".join(dict.fromkeys(str(run["facts"][fact]) for run in runs)) for fact in ("cores", "python", "sqlite")
     )
