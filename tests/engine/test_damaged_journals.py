@@ -140,22 +140,11 @@ def _damage(path: Path, change: str = "value = '77'") -> None:
     connection.close()
 
 
-async def test_a_status_in_a_record_that_had_none_is_damage(tmp_path):
-    run_id = await _parked_run(tmp_path / "runs.db")
-    _damage(tmp_path / "runs.db", "status = '0'")
-    async with connect(tmp_path / "runs.db", durability="off") as client:
-        execution = await client.get(run_id)
-        await execution.approve()
-        async for event in execution.events():
-            if event.name == "attention":
-                break
-        assert [request.payload["reason"] for request in execution.requests] == ["damaged"]
-
-
-async def test_a_run_with_a_damaged_journal_awaits_attention(tmp_path: Path) -> None:
+@pytest.mark.parametrize("change", ["value = '77'", "status = '0'"], ids=["a value", "an absent status"])
+async def test_a_run_with_a_damaged_journal_awaits_attention(tmp_path: Path, change: str) -> None:
     """Nothing of a run is executed whose journal does not have its checksums; it says so."""
     run_id = await _parked_run(tmp_path / "runs.db")
-    _damage(tmp_path / "runs.db")
+    _damage(tmp_path / "runs.db", change)
     async with connect(tmp_path / "runs.db", durability="off") as client:
         execution = await client.get(run_id)
         await execution.approve()
@@ -163,7 +152,7 @@ async def test_a_run_with_a_damaged_journal_awaits_attention(tmp_path: Path) -> 
             if event.name == "attention":
                 break
         (request,) = execution.requests
-        assert request.kind == "attention"
+        assert (request.kind, request.payload["reason"]) == ("attention", "damaged")
         assert "damaged" in request.prompt
         assert execution.status is RunStatus.AWAITING
 
