@@ -82,11 +82,12 @@ class Lab:
         self.outcomes = {harness.name: Outcome(harness, max(1, round(harness.full * scale))) for harness in harnesses}
         self._waiting: deque[tuple[Harness, int, int]] = deque()
         self._beside: deque[tuple[Harness, int, int]] = deque()
+        self._alone: deque[tuple[Harness, int, int]] = deque()
         for harness in harnesses:
             cases = self.outcomes[harness.name].planned
             size = harness.share or cases
             for begin in range(0, cases, size):
-                lane = self._beside if harness.beside else self._waiting
+                lane = self._alone if harness.alone else self._beside if harness.beside else self._waiting
                 lane.append((harness, first + begin, min(size, cases - begin)))
 
     def run(self, lanes: int) -> None:
@@ -94,9 +95,9 @@ class Lab:
         queues = [self._waiting] * lanes + ([self._beside] if self._beside else [])
         try:
             with ThreadPoolExecutor(len(queues)) as pool:
-                working = [pool.submit(self._work, queue) for queue in queues]
                 try:
-                    for lane in working:
+                    pool.submit(self._work, self._alone).result()
+                    for lane in [pool.submit(self._work, queue) for queue in queues]:
                         lane.result()
                 except KeyboardInterrupt:
                     self._interrupt()
@@ -189,7 +190,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="*", choices=NAMES, default=list(NAMES), help="these harnesses")
     parser.add_argument("--scale", type=float, default=1.0, help="what part of the full size (1)")
     parser.add_argument("--first", type=int, default=0, help="number of the first case of each harness (0)")
-    parser.add_argument("--minutes", type=float, default=240, help="after which no further share begins (240)")
+    parser.add_argument("--minutes", type=float, default=480, help="after which no further share begins (480)")
     parser.add_argument("--lanes", type=int, default=os.cpu_count() or 1, help="processes at once (one a core)")
     parser.add_argument("--out", type=Path, default=ROOT / ".lab", help="folder of the report (.lab)")
     options = parser.parse_args()

@@ -67,6 +67,7 @@ class Harness:
         full: how many cases `make lab` does.
         share: how many of them one process does; 0 for all.
         beside: it waits more than it works, so it has a lane of its own beside the others.
+        alone: it has limits on elapsed time, so nothing else runs meanwhile.
         small: how many cases `make test-all` does.
         quotas: how often each mark has to be reached in `make lab`; each has to be reached in the small share at least
             once if `small_marks` names it.
@@ -84,6 +85,7 @@ class Harness:
     small: int
     share: int = 0
     beside: bool = False
+    alone: bool = False
     quotas: Mapping[str, int] = field(default_factory=dict)
     small_marks: tuple[str, ...] = ()
     prepare: Callable[[Tally], None] = lambda tally: None

@@ -118,6 +118,7 @@ HARNESS = Harness(
     case=case,
     full=4,
     share=2,
+    alone=True,
     small=2,
     quotas={"asking": 2, "sleeping": 2},
     small_marks=_KINDS,

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.__main__ import Lab, load
+from tests.lab.harness import Share, Tally
 from tests.patience import PATIENCE_S
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -29,6 +31,18 @@ def test_arguments_with_which_nothing_would_be_done_are_refused(tmp_path: Path, 
     assert "above 0" in lab.communicate(timeout=PATIENCE_S)[1]
     assert lab.returncode == 2
     assert not (tmp_path / "report").exists()
+
+
+def test_a_timed_harness_runs_before_any_other_begins(monkeypatch):
+    begun = []
+
+    def do(self, harness, first, count):
+        begun.append(harness.name)
+        return Share(harness.name, first, count, 0, Tally(), [])
+
+    monkeypatch.setattr(Lab, "_do", do)
+    Lab([load("golden"), load("parked")], scale=1, first=0, minutes=60).run(lanes=2)
+    assert begun == ["parked", "parked", "golden"]
 
 
 def test_an_interrupted_lab_leaves_nothing_behind(tmp_path: Path) -> None:
