@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import argparse
 import json
+import re
 import sys
 import time
 import traceback
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -122,8 +124,10 @@ class Share:
         return {**vars(self), "tally": tally, "failures": [asdict(failure) for failure in self.failures]}
 
 
-def work(harness: Harness, first: int, count: int, *, told: Callable[[str], None] = lambda line: None) -> Share:
-    """Do that many cases from a number on; failures are kept, not raised."""
+def work(
+    harness: Harness, first: int, count: int, *, until: str = "", told: Callable[[str], None] = lambda line: None
+) -> Share:
+    """Do that many cases from a number on, or `until` a failure matches a pattern; failures are kept, not raised."""
     tally, failures = Tally(), list[Failure]()
     began = time.monotonic()
 
@@ -141,7 +145,7 @@ def work(harness: Harness, first: int, count: int, *, told: Callable[[str], None
             except Exception as error:  # noqa: BLE001 - whatever a case raises is its failure
                 failed(number, error)
             done += 1
-            if len(failures) >= MOST_FAILURES:
+            if len(failures) >= MOST_FAILURES or (until and failures and re.search(until, failures[-1].what)):
                 break
     finally:
         try:
@@ -169,8 +173,10 @@ def main(harness: Harness) -> None:
     parser.add_argument("--first", type=int, default=0, help="number of the first case")
     parser.add_argument("--count", type=int, default=harness.small, help="how many cases")
     parser.add_argument("--out", type=Path, help="where the share goes, as JSON")
+    parser.add_argument("--until", default="", metavar="PATTERN", help="stop at the first failure that matches")
     options = parser.parse_args()
-    share = work(harness, options.first, options.count, told=lambda line: print(line, file=sys.stderr, flush=True))
+    told = partial(print, file=sys.stderr, flush=True)
+    share = work(harness, options.first, options.count, until=options.until, told=told)
     if options.out is not None:
         options.out.write_text(json.dumps(share.to_json()), encoding="utf-8")
     else:

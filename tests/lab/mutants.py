@@ -29,7 +29,9 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 SOURCE = ROOT / "src"
 NAMED: tuple[Cases | Node, ...] = tuple(dict.fromkeys(bug.caught_by for bug in BUGS))
 """Everything that has to catch something."""
-_LIMIT_S = 120.0
+_LIMIT_S = 600.0
+"""The longest control run takes a minute and a half of a slow core."""
+_EXPECTED_HANG_S = 120.0
 _TOLD = 1_500
 _START = """
 import os, runpy, sys
@@ -83,18 +85,20 @@ class Copy:
             for compiled in path.parent.glob(f"__pycache__/{path.stem}.*.pyc"):
                 compiled.unlink()
 
-    def run(self, test: Cases | Node) -> Outcome:
-        """Run a test on the copy, as it is now."""
+    def run(self, test: Cases | Node, bug: Bug | None = None) -> Outcome:
+        """Run a test on the copy, as it is now. Cases stop at the first that catches `bug`."""
+        limit_s = _EXPECTED_HANG_S if bug and bug.hangs else _LIMIT_S
+        until = [f"--until={bug.says}"] if bug and isinstance(test, Cases) else []
         with tempfile.TemporaryDirectory(dir=self._folder) as folder:
             out, said = Path(folder) / "result", Path(folder) / "said"
-            command = [sys.executable, "-c", _START, str(self.source), *test.command(out)]
+            command = [sys.executable, "-c", _START, str(self.source), *test.command(out), *until]
             with said.open("wb") as stream:
                 process = subprocess.Popen(
                     command, cwd=ROOT, env=self._environment(Path(folder)), stdout=stream, stderr=stream,
                     start_new_session=True,
                 )  # fmt: skip
                 try:
-                    code: int | None = process.wait(_LIMIT_S)
+                    code: int | None = process.wait(limit_s)
                 except subprocess.TimeoutExpired:
                     code = None
                 finally:
@@ -102,6 +106,8 @@ class Copy:
                         os.killpg(process.pid, signal.SIGKILL)
                     process.wait()
             told = said.read_text(encoding="utf-8", errors="replace")[-_TOLD:]
+            if code is None:
+                return Outcome(0, [], f"it did not end in {limit_s:g} s:\n{told}", hung=True)
             return _outcome(test, code, out, told)
 
     def _environment(self, folder: Path) -> dict[str, str]:
@@ -131,9 +137,7 @@ def with_bug(text: str, bug: Bug) -> str:
     return text.replace(bug.old, bug.new)
 
 
-def _outcome(test: Cases | Node, code: int | None, out: Path, told: str) -> Outcome:
-    if code is None:
-        return Outcome(0, [], f"it did not end in {_LIMIT_S:g} s:\n{told}", hung=True)
+def _outcome(test: Cases | Node, code: int, out: Path, told: str) -> Outcome:
     try:
         ran, failures = _of_cases(out) if isinstance(test, Cases) else _of_tests(out)
     except (OSError, ValueError, ElementTree.ParseError):
@@ -172,7 +176,7 @@ def _catch(bug: Bug, tally: Tally) -> None:
     tally.count("bugs")
     copy = _copies[0]
     with copy.broken(bug):
-        outcome = copy.run(bug.caught_by)
+        outcome = copy.run(bug.caught_by, bug)
     told = f"bug {bug.name!r} ({bug.suffers}) in {bug.file} and its test {bug.caught_by}"
     if outcome.hung and bug.hangs:
         tally.count("caught")

@@ -13,7 +13,7 @@ import pytest
 from tests.conformance.scenarios import SCENARIOS
 from tests.lab import mutants
 from tests.lab.bugs import BUGS, Bug, Cases, Node
-from tests.lab.harness import Harness, Tally, Violation
+from tests.lab.harness import Harness, Tally, Violation, work
 
 _EVERY_BUG = pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 _ARGUMENTS = {f"{one.name}-{way}" for one in SCENARIOS for way in ("lingering", "parking")}
@@ -61,6 +61,13 @@ def test_the_lab_catches_at_least_half() -> None:
     assert sum(isinstance(bug.caught_by, Cases) for bug in BUGS) * 2 >= len(BUGS)
 
 
+def test_cases_stop_at_the_first_failure_that_catches_the_bug():
+    def case(number, tally):
+        raise Violation("paid twice" if number >= 2 else "something else")
+
+    assert work(Harness("any", "a harness", case, full=5, small=1), 0, 5, until="twice").cases == 3
+
+
 class _Told(mutants.Copy):
     """Instead of running a test it says what came of it."""
 
@@ -68,7 +75,7 @@ class _Told(mutants.Copy):
         super().__init__()
         self.outcome = outcome
 
-    def run(self, test: Cases | Node) -> mutants.Outcome:
+    def run(self, test: Cases | Node, bug: Bug | None = None) -> mutants.Outcome:
         return self.outcome
 
 
