@@ -41,8 +41,11 @@ _RECOVERED = 0.1
 _MOST_MOVES = 2_000
 _TOP_RUNS = "SELECT id, workflow FROM runs WHERE parent IS NULL AND workflow LIKE 'crash.%' ORDER BY key"
 
-REGRESSIONS = (0, 276, 279)
-"""A new folder's name was not synced; nor was a backup's; nor, at ``normal``, the deletion of a run."""
+REGRESSIONS = (0, 276, 279, 504)
+"""A new folder's name was not synced; nor was a backup's; nor, at ``normal``, the deletion of a run.
+
+The last case has a backup with an open request, which gets a warning.
+"""
 
 
 class Story:
@@ -220,10 +223,10 @@ def _check_backup(story: Story, image: Image, point: int, root: Path, where: str
     if BACKUP in image.files:
         with _opened(root / BACKUP, f"{where}: backup") as connection:
             _check_whole(connection, f"{where}: backup")
-            if connection.execute("DELETE FROM settings WHERE name = 'backup' RETURNING 1").get != 1:
+            if connection.execute("SELECT 1 FROM settings WHERE name = 'backup'").get != 1:
                 raise Violation(f"{where}: the backup does not know that it is one")
-            if digest(connection) not in story.states:
-                raise Violation(f"{where}: the backup is as the database was after no commit")
+            if digest(connection) != story.recording.backup:
+                raise Violation(f"{where}: the backup differs from the database that it copied")
         tally.mark("backup in the image")
     elif ("backup",) in story.promised(point)[0]:
         raise Violation(f"{where}: the backup is gone that somebody was told of")

@@ -11,7 +11,7 @@ import logging
 import tempfile
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
@@ -28,8 +28,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind
 from osprotocol._services.services import Services
 from osprotocol._sqlite import database
+from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.store import Store
 from osprotocol._store.interface import CommitBatch
+from osprotocol._store.restore import mark_as_backup
 from osprotocol._store.transaction import Operation
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import RunError
@@ -76,6 +78,7 @@ class Recording:
     Attributes:
         durability: of the engine that was recorded.
         states: digests of the database by number of the commit; the empty one and an old one come first.
+        backup: digest that its backup must have: the database of that moment, marked as a backup.
         now: the time at the end.
         begins_old: it began with a file that an older version made.
     """
@@ -84,6 +87,7 @@ class Recording:
     durability: str
     recorder: Recorder
     states: list[str] = field(default_factory=list)
+    backup: str | None = None
     now: int = 0
     begins_old: bool = False
 
@@ -147,6 +151,13 @@ class RecordedEngine(EmbeddedEngine):
         return update
 
     async def backup(self, target: Path) -> None:
+        with closing(apsw.Connection(":memory:")) as copy:
+            with copy.backup("main", self.store.here.reader, "main") as copying:
+                copying.step()
+            mark_as_backup(
+                lambda name, *values: copy.execute(QUERIES[name], values).fetchall(), self.store.path, self.clock.now()
+            )
+            self.recording.backup = digest(copy)
         await super().backup(target)
         self.recording.told(("backup",), force_sync=True, since=0)  # it makes itself last, not what it copied
 
