@@ -110,11 +110,11 @@ test-all: check test-counts ## Check, then run the quick and the slow tests
 test-long: setup ## Run the suites that take minutes (BUDGET_S seconds each)
 	OSP_TEST_BUDGET_S=$(BUDGET_S) $(BIN)/pytest -m long -o faulthandler_timeout=0
 
-lab: setup ## Run the reliability lab (three hours on two cores) and write .lab/report.md
+lab: setup ## Run the reliability lab (three to six hours on two cores) and write .lab/report.md
 	$(BIN)/python -m tests.lab $(LAB_ARGS)
 
-lab-long: setup ## Run 400,000 cases of the simulation (about eight hours on two cores)
-	$(BIN)/python -m tests.lab --only simulation --scale 7.5 --minutes 600 $(LAB_ARGS)
+lab-long: setup ## Run 400,000 cases of the simulation (eight to twenty hours on two cores)
+	$(BIN)/python -m tests.lab --only simulation --scale 7.5 --minutes 1440 $(LAB_ARGS)
 
 publish-lab: setup ## Publish the last run of the lab in docs/, failures included
 	$(BIN)/python -m tests.lab.publish .lab/report.json
