@@ -30,7 +30,7 @@ SOURCE = ROOT / "src"
 NAMED: tuple[Cases | Node, ...] = tuple(dict.fromkeys(bug.caught_by for bug in BUGS))
 """Everything that has to catch something."""
 _LIMIT_S = 600.0
-"""The longest control run takes a minute and a half of a slow core."""
+"""Long enough for a control run, which does all of its cases, on a busy machine."""
 _EXPECTED_HANG_S = 120.0
 _TOLD = 1_500
 _START = """
