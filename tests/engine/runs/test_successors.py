@@ -8,7 +8,7 @@ from pathlib import Path
 import apsw
 import pytest
 
-from osprotocol import Context, Execution, RunOptions, step, testing, workflow
+from osprotocol import ApprovalConfig, Context, Execution, RunOptions, step, testing, workflow
 from osprotocol.errors import ChildFailedError, InvalidTransitionError, RunFailedError, RunNotFoundError
 from tests.crash.checks import problems_in
 
@@ -150,3 +150,52 @@ async def test_a_run_is_not_retried_while_its_child_is_continued() -> None:
         await again.approve()
         await again.result
         assert await (await failed.retry()).result == "paid"
+
+
+@pytest.mark.parametrize("is_chain", [False, True])
+async def test_a_rejection_is_not_pruned_before_every_retry_has_asked_again(is_chain):
+    @workflow(name="successors.lenient")
+    async def lenient(ctx: Context) -> None:
+        config = ApprovalConfig(timeout_ms=1_000, auto_approve_on_timeout=True)
+        (await ctx.wait_for_approval("Pay?", config=config)).require()
+
+    async with testing.connect(autojump=False) as client:
+        rejected = await lenient.start()
+        await client.clock.settle()
+        await rejected.reject("no", by="bob")
+        await rejected.wait()
+        await client.pause_workflow(lenient.name)
+        retry = await rejected.retry()
+        if is_chain:
+            await retry.cancel()
+            retry = await retry.retry()
+        else:
+            await (await rejected.retry(again=True)).cancel()
+        await client.clock.advance(1)
+        await client.prune(older_than=0)
+        await client.resume_workflow(lenient.name)
+        await client.clock.advance(5)
+        assert (await retry.refresh()).status == "cancelled"
+
+
+async def test_a_retry_does_not_go_on_without_a_child_that_another_retry_has_taken():
+    @workflow(name="successors.tolerant")
+    async def tolerant(ctx: Context) -> None:
+        await ctx.gather(ctx.run(asking), return_exceptions=True)
+        await ctx.wait_for_message("note")
+
+    global _is_down
+    _is_down = False
+    async with testing.connect(autojump=False) as client:
+        cancelled = await tolerant.start()
+        await client.clock.settle()
+        await cancelled.cancel()
+        await cancelled.wait()
+        await client.pause_workflow(tolerant.name)
+        first, second = await cancelled.retry(), await cancelled.retry(again=True)
+        await second.pause()
+        await client.resume_workflow(tolerant.name)
+        await client.clock.advance(1)
+        await second.resume()
+        await client.clock.advance(1)
+        assert [(await one.refresh()).status for one in (first, second)] == ["awaiting", "failed"]

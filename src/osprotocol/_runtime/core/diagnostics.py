@@ -9,7 +9,7 @@ from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.foreign_awaits import await_location, name_of_awaited
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.signals import Unwind
-from osprotocol.errors import ForeignAwaitError, NotAwaitedError, UsageError
+from osprotocol.errors import ForeignAwaitError, NotAwaitedError, OSProtocolError
 
 _SIGNALS = 64
 """How often context operations raise `Unwind` in code that swallows it, before that code is abandoned.
@@ -31,12 +31,12 @@ class Diagnostics:
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler, self._claim = scheduler, scheduler.claim
-        self.error: UsageError | None = None
+        self.error: OSProtocolError | None = None
         self.unawaited: dict[int, Call] = {}
         self.ignores_unwind, self._swallowed = False, 0
 
-    def record(self, error: UsageError) -> UsageError:
-        """Record a misuse of the context, and return it. Nothing new starts, and the attempt fails in any case."""
+    def record(self, error: OSProtocolError) -> OSProtocolError:
+        """Record an error, such as a misuse, and return it. Nothing new starts, and the attempt fails in any case."""
         if self.error is None:
             self.error = error
         return error

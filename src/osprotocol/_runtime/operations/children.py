@@ -217,7 +217,8 @@ class _ChildCall(RunCall):
 
         def on_outcome(outcome: str | None) -> None:
             if outcome is None or error.run_id != run_id:  # it is still running, or it or a child of it was deleted
-                self.attempt.scheduler.throw(self.wait, error)
+                # No record has this error, so code that caught it and went on could not be replayed.
+                self.attempt.scheduler.throw(self.wait, self.attempt.diagnostics.record(error))
                 return
             self.id = run_id
             if outcome == lost_outcome(run_id) and host_of(self.position):  # this caller has not withdrawn it
