@@ -96,10 +96,12 @@ class Disk:
         return self._pid == os.getpid()
 
     def _new(self, kept_in: list[_Kept]) -> _Kept:
-        connection = _Kept(str(self.path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=_VFS)
+        connection = _Kept(str(self.path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=_VFS, statementcachesize=512)
         connection.kept_in = kept_in
         connection.set_busy_timeout(database.BUSY_MS)
         connection.execute("PRAGMA synchronous = OFF; PRAGMA trusted_schema = 0; PRAGMA cache_size = -4000")
+        connection.execute("PRAGMA temp_store = MEMORY")
+        connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)  # as in `open_connection`
         return connection
 
     def _open_connection(self, path: Path, durability: str, *, vfs: str | None = None) -> apsw.Connection:
