@@ -16,10 +16,8 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay import UNREAD, Replay
 from osprotocol._runtime.signals import Unwind
-
-_UNREAD = "osprotocol unread"
 
 
 def open_records(caller: Caller) -> dict[str, Recorded]:
@@ -89,10 +87,10 @@ def account_for_unread(journal: Journal, position: str, stop: Callable[[Differen
         Unwind: one has, so new code has changed the winner of a race. The run was stopped.
     """
     replay, recorded = journal.replay, journal.replay.recorded.get(position)
-    if journal.claim.is_over or (position, _UNREAD) in replay.patches:
+    if journal.claim.is_over or (position, UNREAD) in replay.patches:
         return
     if recorded is None or not replay.has_passed(after(position)):
-        journal.take_patch(position, _UNREAD)
+        journal.take_patch(position, UNREAD)
     elif recorded.format > FIRST_FORMAT and recorded.code != journal.claim.workflow.code:
         stop(not_claimed(recorded, "another branch ends before it gets the answer"))
         raise Unwind
@@ -100,7 +98,7 @@ def account_for_unread(journal: Journal, position: str, stop: Callable[[Differen
 
 def may_be_unread(replay: Replay, request: Recorded) -> bool:
     """Return whether earlier passes may have left the answer to a request unread."""
-    return request.completed is None or (request.position, _UNREAD) in replay.patches
+    return request.completed is None or (request.position, UNREAD) in replay.patches
 
 
 def not_claimed(missing: Recorded, how: str) -> Difference:
