@@ -338,7 +338,6 @@ class Attempt:
         replay, scheduler = self.replay, self.scheduler
         position = "" if replay.is_over else replay.order[replay.cursor]
         if position == CANCEL:
-            replay.advance()
             self._deliver_cancel(live=False)
         elif position in scheduler.waits:
             replay.advance()
@@ -353,6 +352,8 @@ class Attempt:
             self.worker.running.record_now(self.worker.running.of(self.claim.key) if self.scheduler.busy else ())
             self.replay.note_outcome(CANCEL)
         if self.cancellation.deliver(live=live):
+            if not live:
+                self.replay.advance()
             self.diagnostics.unawaited.clear()  # the cancel may keep the code from ever awaiting them
 
     def _on_idle(self) -> None:

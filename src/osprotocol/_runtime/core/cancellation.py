@@ -91,7 +91,7 @@ class Cancellation:
     def deliver(self, *, live: bool) -> bool:
         """Cancel the workflow's code. Return False instead if hosted code must first react to an outcome."""
         hosted = [one.hosted for one in self._scheduler.branches.values() if one.hosted]
-        if live and any(one.catches_up() for one in hosted):
+        if any(one.catches_up() for one in hosted):
             return False
         self.is_delivered = True
         self.update()

@@ -79,7 +79,7 @@ class Hosted:
         self._activity_count, self._active_at = 0, 0.0
         self._end_activity: Callable[[], None] | None = None
         self._timer: asyncio.Handle | None = None
-        self._awaits_replay = self._has_new_outcome = False
+        self._awaits_replay = self._has_new_outcome = self._has_seen_cancel = False
         self._chapter_end: ChapterEnded | None = None
         self._stop: tuple[bool, ChapterEnded | None] | None = None  # by a race? by the end of a chapter?
         self._rejections = 0
@@ -118,6 +118,8 @@ class Hosted:
                 self.attempt.caller.draws.join(self._position)
         if self._stop is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
+        if signal is not None and not self._has_seen_cancel:  # the code had ended, so its caller gets the cancel
+            raise signal from (None if task.cancelled() else task.exception())
         if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):
             raise self._chapter_end  # a task group has wrapped it
         return task.result()
@@ -155,7 +157,7 @@ class Hosted:
 
         def cancel() -> None:
             assert self._task is not None
-            self._task.cancel(reason)
+            self._has_seen_cancel |= self._task.cancel(reason)
             self._note_activity()
             self.attempt.gate.let_cancel_spread()
 
@@ -291,6 +293,7 @@ class Hosted:
                 self._unclaimed.add(outcome)  # its caller withdrew it in an earlier pass, and will do so again
             else:
                 outcome.set_exception(error)
+                self._has_new_outcome = True
         finally:
             del self._open[branch]
             if branch in self._withdrawn:
