@@ -200,6 +200,7 @@ class Fail(NamedTuple):
     forgotten: tuple[str, ...] = ()
     offered: tuple[str, ...] = ()
     traceback: str | None = None
+    is_timeout: bool = False
 
 
 class EndCancelled(NamedTuple):

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import pytest
 
-from osprotocol import Context, testing, workflow
+from osprotocol import Context, Retry, Timeout, testing, workflow
 from osprotocol._lifecycle import commands as c
 from osprotocol.errors import RunCancelledError
 
@@ -73,3 +73,79 @@ async def test_a_cancelled_map_begins_no_further_item(shape, rounds):
 
     await finish(flow)
     assert begun == [0]
+
+
+@pytest.mark.parametrize("rounds", range(7))
+async def test_a_cancel_at_the_end_of_hosted_code_reaches_its_caller(rounds):
+    effects = []
+
+    async def charge() -> None:
+        effects.append("charge")
+
+    @workflow(name="cancel-delivery.ending")
+    async def flow(ctx: Context) -> None:
+        await ctx.host(cancel_and_take(ctx, rounds))
+        await ctx.step(charge)
+
+    await finish(flow)
+    assert effects == []
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_a_replayed_cancel_arrives_after_the_hosted_code_that_had_ended(fails):
+    effects = []
+
+    async def note(effect: str) -> None:
+        effects.append(effect)
+        if fails and effect == "reserve":
+            raise ConnectionError
+
+    async def framework(ctx):
+        await asyncio.gather(_awaiting(ctx.step(note, "reserve")), return_exceptions=True)
+
+    @workflow(name="cancel-delivery.replayed")
+    async def flow(ctx: Context) -> None:
+        await ctx.host(framework(ctx))
+        try:
+            await ctx.sleep(2)
+            await ctx.step(note, "charge")
+        except asyncio.CancelledError:
+            await ctx.sleep(2)
+            await ctx.step(note, "undo")
+            raise
+
+    async with testing.connect(autojump=False) as client:
+        run = await flow.start()
+        await client.clock.advance(1)
+        await run.cancel()
+        await client.clock.settle()
+        await client.crash()
+        async with testing.connect(beside=client):
+            await client.clock.advance(5)
+    assert effects == ["reserve", "undo"]
+
+
+@pytest.mark.parametrize("rounds", [0, 1, 3, 30])
+async def test_a_cancel_that_overtakes_a_timeout_runs_the_cleanup(rounds):
+    effects, contexts = [], []
+
+    async def undo() -> None:
+        effects.append("undo")
+
+    async def cancel(error, attempt):
+        await cancel_and_take(contexts[-1], rounds)
+
+    @workflow(
+        name="cancel-delivery.late", timeout=Timeout(ms=500, clock="wall"), retry=Retry(attempts=1, on_retry=cancel)
+    )
+    async def flow(ctx: Context) -> None:
+        contexts.append(ctx)
+        try:
+            await ctx.sleep(99)
+        except asyncio.CancelledError:
+            await ctx.sleep(1)
+            await ctx.step(undo)
+            raise
+
+    await finish(flow)
+    assert effects == ["undo"]

@@ -221,11 +221,12 @@ class Completer:
             await self._host.processes.stop_steps_of([attempt.gate])
             error = RunTimedOutError(attempt.claim.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)
-            if not attempt.claim.is_over:
+            is_cleaning_up = attempt.cancellation.is_delivered and not attempt.gate.is_paused
+            if not (attempt.claim.is_over or is_cleaning_up):
                 self._logs.flush()
                 for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
                     self._host.running.parts.discard(parts)
-                attempt.residence.leave(command, passed)
+                attempt.residence.leave(command._replace(is_timeout=True), passed)
             return
         attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
 
