@@ -149,3 +149,28 @@ async def test_a_cancel_that_overtakes_a_timeout_runs_the_cleanup(rounds):
 
     await finish(flow)
     assert effects == ["undo"]
+
+
+async def test_a_cancel_reaches_an_operation_that_hosted_code_has_left_behind():
+    async def tool(ctx):
+        try:
+            await ctx.sleep(99)
+        finally:
+            await ctx.wait_for_approval("Undo?")
+
+    async def framework(ctx):
+        task = asyncio.create_task(_awaiting(ctx.host(tool(ctx))))
+        await ctx.sleep(1)
+        task.cancel()
+
+    @workflow(name="cancel-delivery.left")
+    async def flow(ctx: Context) -> None:
+        await ctx.host(framework(ctx))
+
+    async with testing.connect(autojump=False) as client:
+        run = await flow.start()
+        await client.clock.advance(2)
+        assert (await run.refresh()).status == "awaiting"
+        await run.cancel()
+        await client.clock.settle()
+        assert (await run.refresh()).status == "cancelled"

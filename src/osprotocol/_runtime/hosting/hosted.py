@@ -138,6 +138,10 @@ class Hosted:
                 await self._leave(task)
                 raise
             except (asyncio.CancelledError, BranchStopped) as raised:
+                if isinstance(raised, asyncio.CancelledError) and attempt.cancellation.is_delivered:
+                    # No task passes the run's cancel on to these, and it may have closed what they wait for.
+                    for branch in [one for one in self._withdrawn if one.wait is not None and one.step is None]:
+                        attempt.scheduler.cancel_branch(branch)
                 signal = raised
                 self._cancel(str(raised))
         return signal
