@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 
-from osprotocol import Context, step, task, testing, workflow
+from osprotocol import Budget, Context, current_step, step, task, testing, workflow
 from osprotocol._lifecycle import commands as c
 from osprotocol.connect import connect_hooked
 from osprotocol.testing.clock import VirtualClock
@@ -111,3 +111,30 @@ async def test_the_wait_for_a_thread_does_not_use_up_the_time_for_a_cleanup(tmp_
         await client._engine.writer.drain()
         slots.release()
         assert (await run.wait(), effects) == ("cancelled", ["refund"])
+
+
+async def test_a_task_expires_while_its_parent_asks_for_more_budget():
+    sent = []
+
+    async def think() -> None:
+        current_step().spend(tokens=10)
+
+    @task(name="step-start.reminder", expires=5)
+    async def remind() -> None:
+        sent.append("reminder")
+
+    @workflow(name="step-start.thrifty", budget=Budget(tokens=10))
+    async def thrifty(ctx: Context) -> None:
+        await ctx.step(think)
+        await ctx.run(remind)
+
+    async with testing.connect(autojump=False) as client:
+        run = await thrifty.start()
+        await client.clock.settle()
+        await client.crash()
+        async with testing.connect(beside=client) as restarted:
+            await client.clock.advance(60)
+            run = await restarted.get(run.id)
+            await run.respond(100)
+            await run.wait()
+    assert sent == []

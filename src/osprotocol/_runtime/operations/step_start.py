@@ -7,6 +7,7 @@ from functools import partial
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
+from osprotocol._lifecycle.spending import is_limited
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.phases import PARKED
@@ -39,7 +40,7 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededEr
     timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
-            if timer is not None and (attempt.gate.is_paused or (slots is not None and not slots.free)):
+            if timer is not None and _may_wait(attempt, slots):
                 attempt.journal.take_patch(*_FIRST_STEP, _WAITS)
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
@@ -58,6 +59,13 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededEr
     finally:
         if timer is not None:
             timer.cancel()
+
+
+def _may_wait(attempt: Attempt, slots: Slots | None) -> bool:
+    """Return whether a hold, a full pool or an ancestor's budget may keep a first step waiting."""
+    state = attempt.claim.state
+    shares_budget = state.parent is not None and is_limited(state.policy)
+    return attempt.gate.is_paused or shares_budget or (slots is not None and not slots.free)
 
 
 async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool:
