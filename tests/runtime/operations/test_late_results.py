@@ -4,7 +4,9 @@ import asyncio
 import threading
 from typing import cast
 
-from osprotocol import Context, CurrentStep, Timeout, current_step, step, testing, workflow
+import pytest
+
+from osprotocol import Context, CurrentStep, Limit, Retry, Timeout, current_step, step, testing, workflow
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol.errors import StepTimedOutError
 
@@ -126,3 +128,35 @@ def test_what_a_step_tells_after_its_client_closed_is_dropped() -> None:
     steps[0].log("the loop is closed")
     steps[0].send("part")
     steps[0].spend(tokens=1)
+
+
+@pytest.mark.parametrize("is_automatic", [True, False])
+async def test_a_retry_uses_the_late_result_of_a_hosted_step_that_was_cut_off(is_automatic):
+    loop, began, outages = asyncio.get_running_loop(), asyncio.Event(), [ConnectionError()]
+
+    @step(at_most_once=True)
+    def pay() -> str:
+        loop.call_soon_threadsafe(began.set)
+        current_step().cancelled.wait(LONG_S)
+        return "paid"
+
+    async def ship() -> str:
+        await began.wait()
+        if outages:
+            raise outages.pop()
+        return "shipped"
+
+    async def framework(ctx):
+        return await asyncio.gather(ctx.step(pay), ctx.step(ship))
+
+    # Under a limit, the attempt ends only after its thread.
+    @workflow(name="late.cut-off", limit=Limit(runs=1), retry=Retry(attempts=int(is_automatic), delay_ms=0))
+    async def order(ctx: Context) -> list[str]:
+        return await ctx.host(framework(ctx))
+
+    async with testing.connect():
+        run = await order.start()
+        if not is_automatic:
+            await run.wait()
+            run = await run.retry()
+        assert await run.result == ["paid", "shipped"]
