@@ -112,6 +112,8 @@ class Office:
         if is_doubtful and "backup" not in (request.message or ""):
             self.world.wrong(f"request {asked.id} was open at the backup, and has no warning after the restore")
         people = ("ann", "bob", *(one.to for one in request.delegations))
+        if self.world.is_calm and request.delegations and request.responses:
+            people += ("cleo",)  # a person and their delegate have only one vote
         voted = {one.by for one in request.responses}
         by = self.chance.choice([one for one in people if one not in voted] or ["cleo"])
         if asked.kind == "approval":
