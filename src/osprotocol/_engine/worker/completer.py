@@ -222,7 +222,7 @@ class Completer:
             error = RunTimedOutError(attempt.claim.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)
             is_cleaning_up = attempt.cancellation.is_delivered and not attempt.gate.is_paused
-            if not (attempt.claim.is_over or is_cleaning_up):
+            if not (is_cleaning_up or attempt.claim.is_over):
                 self._logs.flush()
                 for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
                     self._host.running.parts.discard(parts)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import warnings
-from typing import Any, NoReturn
+from typing import Any, NoReturn, TypeVar
 
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.foreign_awaits import await_location, name_of_awaited
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.signals import Unwind
 from osprotocol.errors import ForeignAwaitError, NotAwaitedError, OSProtocolError
+
+E = TypeVar("E", bound=OSProtocolError)
 
 _SIGNALS = 64
 """How often context operations raise `Unwind` in code that swallows it, before that code is abandoned.
@@ -35,7 +37,7 @@ class Diagnostics:
         self.unawaited: dict[int, Call] = {}
         self.ignores_unwind, self._swallowed = False, 0
 
-    def record(self, error: OSProtocolError) -> OSProtocolError:
+    def record(self, error: E) -> E:
         """Record an error, such as a misuse, and return it. Nothing new starts, and the attempt fails in any case."""
         if self.error is None:
             self.error = error
