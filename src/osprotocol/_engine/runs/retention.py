@@ -191,20 +191,20 @@ def _needed_by(transaction: Transaction, family: set[int], before: int | None = 
         parent = None if state.parent is None else transaction.state(state.parent)
         if parent is not None and not parent.is_final and transaction.rows("in_past_chapter", state.key):
             parent = None
-        if parent is not None and not parent.is_final:  # the family has ended
-            return parent.id
-        if (copy := _unfinished_copy(transaction, state)) is not None:
+        successor = transaction.find(state.successor) if state.successor else None
+        for other in (parent, successor):
+            if other is not None and not other.is_final:  # the family has ended
+                return other.id
+        if (copy := _bound_by_rejection(transaction, state)) is not None:
             return copy
     return _later_retry(transaction, family, before)
 
 
-def _unfinished_copy(transaction: Transaction, state: RunState) -> str | None:
-    """Return an unfinished retry or fork that was made from a run, or may repeat a request that was rejected there."""
-    for key, run_id, ended_at, _ in transaction.rows("runs_from_or_of_seed", state.seed):
-        origin = decode(transaction.state(key).origin) if ended_at is None else None
-        if origin and (origin["runId"] == state.id or transaction.rows("vetoes_of_run", state.key)):
-            return str(run_id)
-    return None
+def _bound_by_rejection(transaction: Transaction, state: RunState) -> str | None:
+    """Return an unfinished retry or fork that may repeat a request which was rejected in a run."""
+    relatives = transaction.rows("runs_from_or_of_seed", state.seed)
+    copy = next((run_id for _, run_id, ended_at, _ in relatives if ended_at is None and run_id != state.seed), None)
+    return copy if copy is not None and transaction.rows("vetoes_of_run", state.key) else None
 
 
 def _later_retry(transaction: Transaction, family: set[int], before: int | None) -> str | None:
