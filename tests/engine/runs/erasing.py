@@ -44,6 +44,9 @@ async def account(ctx: Context, customer: str) -> None:
 async def leave_started_runs(client):
     run = await account.with_options(labels={"customer": NAME}).start(NAME)
     await run.call("close", NAME, id=NAME)
+    for started in (sign_up, welcome):  # the clock does not wait for their threads
+        (one,) = (await client.runs(workflow=started.name)).items
+        await (await client.get(one.id)).wait()
     await client.clock.advance(timedelta(seconds=1))
 
 

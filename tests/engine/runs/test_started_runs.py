@@ -82,7 +82,7 @@ async def left_after_erasure(client):
 )
 async def test_a_started_run_is_erased(first):
     async with testing.connect() as client:
-        await first.with_options(labels=ACME).start()
+        await (await first.with_options(labels=ACME).start()).wait()  # the clock does not wait for a thread
         assert await left_after_erasure(client) == []
 
 
