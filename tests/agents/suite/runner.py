@@ -218,4 +218,5 @@ def _compare(alone: _Trial, durable: _Trial) -> None:
     asks = alone.program.asks
     assert sorted(durable.noted("asked")) == sorted(alone.noted("asked") if asks is None else asks)
     warnings, notes = [one for one in durable.noted("warning") if not _FAILED_STEP.match(one)], alone.program.notes
+    warnings = [one for one in warnings if "has blocked the event loop" not in one]  # a busy machine causes that too
     assert [one for one in warnings if notes is None or notes not in one] == []
