@@ -20,7 +20,7 @@ from tests.agents.suite import call, in_turn
 from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import Failure
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import check_out, environment_of, is_in_history
+from tests.releases.catalog import environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
 
@@ -176,7 +176,7 @@ def old_runs(provider, tmp_path_factory):
     folders = [root / " ".join(one) for one in OLD_RUNS]
     for folder in folders:
         folder.mkdir()
-    environment = environment_of(check_out("762eaf45", tmp_path_factory.mktemp("release")))
+    environment = environment_of(shared_checkout("762eaf45"))
     subprocess.run([sys.executable, "-P", program.__file__, *folders], env=environment, check=True, timeout=PATIENCE_S)
     return root
 

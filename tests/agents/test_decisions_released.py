@@ -16,7 +16,7 @@ from tests.agents.test_decisions_calls import SCENES, Model, shown
 from tests.agents.test_decisions_calls import provider as provider
 from tests.conformance.scenarios.stream import read
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
 
@@ -48,7 +48,7 @@ def old_runs(provider, tmp_path_factory):
     folders = [root / ",".join(one) for one in RUNS]
     for folder in folders:
         folder.mkdir()
-    environment = environment_of(check_out(RELEASE, tmp_path_factory.mktemp("release")))
+    environment = environment_of(shared_checkout(RELEASE))
     command = [sys.executable, "-m", program.__name__, *folders]
     subprocess.run(command, cwd=ROOT, env=environment, check=True, timeout=PATIENCE_S)
     return root

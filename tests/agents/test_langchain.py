@@ -44,7 +44,7 @@ from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import rejection
 from tests.docs.test_blocks import Block
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
 
@@ -539,7 +539,7 @@ def test_runs_that_a_release_has_parked_replay_as_recorded_and_finish(tmp_path: 
         options = {"cwd": tmp_path, "env": environment_of(checkout), "timeout": PATIENCE_S}
         return json.loads(subprocess.run(arguments, stdout=subprocess.PIPE, check=True, **options).stdout)
 
-    live(check_out("62416b8", tmp_path / "release"), "park")
+    live(shared_checkout("62416b8"), "park")
     results = live(ROOT, "finish")
     assert re.fullmatch(r"The arguments are not valid: .*\|paid 2", results.pop("slip"))
     assert results.pop("files").endswith("|paid 6|['/a']")

@@ -22,7 +22,7 @@ from tests.agents.langchain_model import Scripted, calls
 from tests.agents.suite.langgraph_programs import Log, chain
 from tests.agents.test_langgraph import flow_of
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
 ORDERS = [7, 7, 8]
@@ -208,7 +208,7 @@ async def test_a_finished_tool_that_the_function_of_a_node_calls_again_warns(ord
 @pytest.mark.skipif(not is_in_history("762eaf45"), reason="git lacks the release")
 def test_runs_of_0_2_0_keep_their_keys_and_their_later_nodes_get_one_for_each_call(tmp_path):
     (tmp_path / "release").mkdir()
-    for checkout, stage in ((check_out("762eaf45", tmp_path / "release"), "begin"), (ROOT, "finish")):
+    for checkout, stage in ((shared_checkout("762eaf45"), "begin"), (ROOT, "finish")):
         done = subprocess.run(
             [sys.executable, "-P", Path(__file__).with_name("langgraph_old_runs.py"), stage],
             cwd=tmp_path, env=environment_of(checkout), capture_output=True, text=True, check=False, timeout=PATIENCE_S,

@@ -10,7 +10,7 @@ from tests.agents import openai_old_runs
 from tests.agents.suite import Call
 from tests.agents.suite.provider import Provider
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 pytestmark = [pytest.mark.agents, pytest.mark.skipif(not is_in_history("62416b8"), reason="git lacks the release")]
 WIPED = "{'$type': 1} | last"
@@ -27,7 +27,7 @@ def script(prompt):
 @pytest.fixture(scope="module")
 def stages(tmp_path_factory):
     folder = tmp_path_factory.mktemp("runs")
-    old = check_out("62416b8", tmp_path_factory.mktemp("release"))
+    old = shared_checkout("62416b8")
     found = []
     with Provider(script) as provider:
         for checkout, stage in ((old, "begin"), (ROOT, "finish")):

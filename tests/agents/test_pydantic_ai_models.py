@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 PROGRAM = """
 import asyncio, sys
@@ -55,7 +55,7 @@ def test_an_agent_continues_with_another_model_after_each_approval(tmp_path, rel
     if not is_in_history(release):
         pytest.skip(f"this checkout lacks {release}")
     seen = []
-    for checkout, model in ((check_out(release, tmp_path / "release"), "a"), (ROOT, "b"), (ROOT, "c")):
+    for checkout, model in ((shared_checkout(release), "a"), (ROOT, "b"), (ROOT, "c")):
         options = {"cwd": tmp_path, "env": environment_of(checkout), "timeout": PATIENCE_S, "text": True}
         seen += subprocess.check_output([sys.executable, "-c", PROGRAM, model], **options).split()
     assert seen[:6] == ["a", "paid", "b", "paid", "c", "completed"]

@@ -23,7 +23,7 @@ from tests.agents.suite.scripts import rejection
 from tests.agents.test_pydantic_ai import call, hosting, noting, scripted
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import check_out, environment_of, is_in_history
+from tests.releases.catalog import environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
 
@@ -245,7 +245,7 @@ def test_runs_that_a_release_has_parked_replay_as_recorded_and_finish(tmp_path):
         options = {"cwd": tmp_path, "env": environment_of(checkout), "timeout": PATIENCE_S}
         return json.loads(subprocess.run(arguments, stdout=subprocess.PIPE, check=True, **options).stdout)
 
-    live(check_out("62416b8", tmp_path / "release"), "park")
+    live(shared_checkout("62416b8"), "park")
     results = live(Path(__file__).parents[2], "finish")
     slip = "The arguments are not valid: $.arguments.amount: must be an integer|slip paid 5"
     assert results == {

@@ -1,9 +1,12 @@
 """The releases that today's code stays compatible with: what is recorded of each, and its source."""
 
+import atexit
 import io
 import os
 import subprocess
 import tarfile
+import tempfile
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -27,6 +30,14 @@ def check_out(release: str, folder: Path) -> Path:
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(folder, filter="data")
     return folder
+
+
+@cache
+def shared_checkout(release: str) -> Path:
+    """The files of a release, for all tests of this process: unpacking and compiling take seconds. Do not edit them."""
+    folder = tempfile.TemporaryDirectory(prefix="osp-release-")
+    atexit.register(folder.cleanup)
+    return check_out(release, Path(folder.name))
 
 
 def environment_of(checkout: Path) -> dict[str, str]:

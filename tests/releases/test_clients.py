@@ -26,10 +26,10 @@ EXPECTED = {
 }
 
 
-def checked_out(release, folder):
+def checked_out(release):
     if not catalog.is_in_history(release):
         pytest.skip(f"the git history lacks {release}; test_recorded_clients.py stands in")
-    return catalog.check_out(release, folder)
+    return catalog.shared_checkout(release)
 
 
 def python(environment, *words, code=0):
@@ -62,8 +62,8 @@ def serving(checkout, folder):
 
 
 @pytest.fixture(scope="module", params=catalog.RELEASES)
-def checkout(request, tmp_path_factory):
-    return checked_out(request.param, tmp_path_factory.mktemp("release"))
+def checkout(request):
+    return checked_out(request.param)
 
 
 @pytest.fixture(scope="module")
@@ -79,7 +79,7 @@ def test_a_released_client_works_with_todays_server(checkout, tmp_path):
 
 
 def test_todays_client_works_with_a_server_of_62416b8_which_sends_previews(tmp_path):
-    with serving(checked_out("62416b8", tmp_path / "release"), tmp_path) as variables:
+    with serving(checked_out("62416b8"), tmp_path) as variables:
         seen = json.loads(python(catalog.environment_of(catalog.ROOT) | variables, REMOTE / "program.py"))
     assert seen == EXPECTED | {
         "values": EXPECTED["values"] | {"step": 511, "events": [511, 511]},

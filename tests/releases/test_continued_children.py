@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 PROGRAM = """
 import asyncio, sys
@@ -60,4 +60,4 @@ def test_a_continued_child_gets_its_declared_error_as_it_was(tmp_path):
         command, environment = [sys.executable, "-c", PROGRAM, *words], environment_of(checkout)
         return subprocess.check_output(command, cwd=tmp_path, env=environment, text=True, timeout=PATIENCE_S).strip()
 
-    assert run(ROOT, run(check_out("376b92e", tmp_path / "old"))) == "tea"
+    assert run(ROOT, run(shared_checkout("376b92e"))) == "tea"

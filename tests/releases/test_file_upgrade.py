@@ -13,7 +13,7 @@ from osprotocol._sqlite.database import SCHEMA_VERSION
 from osprotocol._sqlite.replay_check import check_replays
 from osprotocol.errors import EngineError, InvalidOptionError, StorageFullError
 from tests.releases import databases
-from tests.releases.catalog import RECORDED, RELEASES, ROOT, check_out, is_in_history
+from tests.releases.catalog import RECORDED, RELEASES, ROOT, is_in_history, shared_checkout
 
 REPLICA = """
 CREATE TABLE replica (
@@ -131,7 +131,7 @@ async def test_the_old_release_finishes_its_runs_in_the_copy(release, tmp_path):
     for suffix in ("-wal", "-shm"):
         file.with_name(f"runs.db{suffix}").unlink(missing_ok=True)
     file.with_name(copy).rename(file)
-    assert databases.finish(check_out(release, tmp_path / "old"), str(file), manifest)["results"] == manifest["results"]
+    assert databases.finish(shared_checkout(release), str(file), manifest)["results"] == manifest["results"]
 
 
 @pytest.mark.parametrize("address", ["restate:http://127.0.0.1:8080/shop", "RESTATE:https://localhost", "restate:shop"])

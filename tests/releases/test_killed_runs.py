@@ -39,8 +39,8 @@ asyncio.run(main())
 
 
 @pytest.fixture(scope="module", params=RELEASES[1:])  # the first release recorded no digest of the code
-def release(request, tmp_path_factory):
-    return checked_out(request.param, tmp_path_factory.mktemp("release"))
+def release(request):
+    return checked_out(request.param)
 
 
 def output_of(checkout, folder, edit, *arguments):

@@ -10,7 +10,7 @@ from osprotocol import Context, RunSnapshot, testing, workflow
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.compat.old_digests import arguments_digest
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 PROGRAM = """
 import asyncio, collections, functools, json, sys, threading, types
@@ -115,7 +115,7 @@ def seen(tmp_path_factory):
         environment["PYTHONHASHSEED"] = seed
         return subprocess.check_output(command, cwd=folder, env=environment, text=True, timeout=PATIENCE_S)
 
-    return json.loads(run(ROOT, "2", *run(check_out("62416b8", folder / "old"), "1").split()))
+    return json.loads(run(ROOT, "2", *run(shared_checkout("62416b8"), "1").split()))
 
 
 @pytest.mark.slow

@@ -135,9 +135,9 @@ def test_no_ended_runs_or_their_events_are_read_under_the_locks(url, monkeypatch
 
 
 @pytest.mark.parametrize("release", RELEASES[2:])
-async def test_busy_workers_of_a_release_continue_through_the_upgrade(release, server, tmp_path):
+async def test_busy_workers_of_a_release_continue_through_the_upgrade(release, server):
     url = f"{server.url}?schema={new_schema()}"
-    with busy_workers(checked_out(release, tmp_path), url, 3) as wait_for_progress:
+    with busy_workers(checked_out(release), url, 3) as wait_for_progress:
         wait_for_progress()
         add_history(url, 2_000)
         async with connect(url):

@@ -68,13 +68,13 @@ def working(checkout, server):
 
 
 @pytest.fixture(scope="module")
-def worker_of(server, tmp_path_factory):
+def worker_of(server):
     """Starts the worker of each release once, in whichever order the tests need them."""
     with ExitStack() as workers:
 
         @cache
         def start(release):
-            return workers.enter_context(working(checked_out(release, tmp_path_factory.mktemp("release")), server))
+            return workers.enter_context(working(checked_out(release), server))
 
         yield start
 

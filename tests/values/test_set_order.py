@@ -21,7 +21,7 @@ from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_undeclared, dump_untyped
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 
 class Mail(BaseModel):
@@ -149,5 +149,5 @@ def test_runs_and_keys_hold_under_another_hash_seed(tmp_path):
 def test_what_a_release_stored_unsorted_still_matches(tmp_path, seed, subjects):
     if not is_in_history("f22270a5"):
         pytest.skip("this checkout lacks f22270a5")
-    problems(tmp_path, check_out("f22270a5", tmp_path / "old"), "1", "start", *subjects)
+    problems(tmp_path, shared_checkout("f22270a5"), "1", "start", *subjects)
     assert problems(tmp_path, ROOT, seed, "continue", *subjects) == []

@@ -19,7 +19,7 @@ from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.records import MARK
 from osprotocol._values.tagged.data import class_named
 from tests.patience import PATIENCE_S
-from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
+from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 from tests.values.test_retries import WORLD, _fresh_world, behind_a_failure, outcome, question, transfer  # noqa: F401
 
 pytestmark = pytest.mark.slow
@@ -37,7 +37,7 @@ def released(tmp_path_factory):
     if not is_in_history("762eaf45"):
         pytest.skip("this checkout lacks 762eaf45")
     folder = tmp_path_factory.mktemp("runs")
-    unusual(folder, check_out("762eaf45", tmp_path_factory.mktemp("release") / "old"), "start", "site-packages", "2")
+    unusual(folder, shared_checkout("762eaf45"), "start", "site-packages", "2")
     return folder
 
 
