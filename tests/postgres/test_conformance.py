@@ -3,10 +3,18 @@
 import pytest
 
 from tests.conformance.scenarios import SCENARIOS, Scenario
+from tests.postgres.conftest import BINARIES
 from tests.postgres.harness import ApartHarness, PostgresHarness
 from tests.postgres.server import Server
 
 pytestmark = pytest.mark.postgres
+
+
+@pytest.fixture(scope="module")
+def server(server):
+    """A server without the schemas of other tests, since each scenario reads the whole catalog several times."""
+    with Server(BINARIES) as own:
+        yield own
 
 
 @pytest.mark.parametrize("always_park", [False, True], ids=["lingering", "parking"])
