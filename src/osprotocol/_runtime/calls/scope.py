@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from logging import Logger
 from types import CellType, FunctionType, ModuleType
@@ -102,8 +102,9 @@ class Scope:
 
     @cached_property
     def _reachable(self) -> dict[int, Any]:
-        found: dict[int, Any] = {}
-        level = [*(cell for _, cell in self._cells.values()), *self._globals]
+        found: dict[int, Any] = {id(known): known for known in self._globals}
+        level = [one for known in self._globals for one in _values_of(known)]
+        level += [cell for _, cell in self._cells.values()]
         while level and len(found) < _REACHABLE:
             fresh = {id(one): one for one in level if id(one) not in found}
             found |= fresh
@@ -117,7 +118,7 @@ class Scope:
             return value.__closure__ or ()
         if issubclass(cls, ModuleType | type):
             module = value.__name__ if issubclass(cls, ModuleType) else value.__module__
-            return () if self.is_library(module) else vars(value).values()
+            return () if self.is_library(module) else _values_of(vars(value))
         is_ours = str(cls.__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
         return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
 
@@ -154,6 +155,11 @@ class Scope:
     def is_infrastructure(self, module: str) -> bool:
         """Whether a module is known by its name not to be the user's, wherever it is installed."""
         return package_of(module) != self.package and is_infrastructure(module)
+
+
+def _values_of(namespace: Mapping[str, Any]) -> list[Any]:
+    """The values in a module or class, without the import hook: that of pytest holds all of its tests."""
+    return [value for name, value in tuple(namespace.items()) if name not in ("__loader__", "__spec__")]
 
 
 def _is_set(cell: CellType) -> bool:
