@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import itertools
 import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -174,6 +175,9 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
     monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", flows)
     # Polls and the worker's checks run in real time, so a busy machine would count more of them.
     monkeypatch.setattr("osprotocol._store.change_feed.ChangeFeed._poll", lambda _: None)
+    # An id takes one call, and two more in each new millisecond.
+    numbers = itertools.count()
+    monkeypatch.setattr("osprotocol._foundation.ids.Ids.run_id", lambda *_: f"{next(numbers):020}")
 
     @asynccontextmanager
     async def connected() -> AsyncIterator[_Meter]:
