@@ -38,7 +38,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agent-protocols test-agents-newest test-django-newest test-environments test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
+.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -129,12 +129,10 @@ test-postgres: setup ## Run the tests on PostgreSQL, with a server that they sta
 test-celery-reference: setup ## Run the bridge's scenarios on Celery's own worker, with Redis as the broker
 	$(BIN)/pytest -m long tests/celery $(PYTEST_ARGS)
 
-test-agents: setup test-agent-protocols ## Test with agent frameworks, which it installs, and with the official suites of MCP and A2A
+test-agents: setup ## Test with agent frameworks, which it installs, and with the official suites of MCP and A2A
 	@$(BIN)/python -c 'import ag_ui, agents, claude_agent_sdk, deepagents, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \
 	  $(BIN)/uv -q pip install -p $(VENV) -c constraints.txt --no-build-isolation -e '.[claude,langchain,openai-agents,pydantic-ai,test-agents]'
 	OSP_REQUIRE_AGENTS=1 $(BIN)/pytest -m agents tests/agents $(PYTEST_ARGS)
-
-test-agent-protocols: setup ## Run only the official suites of MCP and A2A
 	$(BIN)/python -m tests.server.agents.suites
 
 test-agents-newest: setup ## Test with the newest releases of the agent frameworks, in an environment of its own
