@@ -207,7 +207,6 @@ async def test_a_finished_tool_that_the_function_of_a_node_calls_again_warns(ord
 
 @pytest.mark.skipif(not is_in_history("762eaf45"), reason="git lacks the release")
 def test_runs_of_0_2_0_keep_their_keys_and_their_later_nodes_get_one_for_each_call(tmp_path):
-    (tmp_path / "release").mkdir()
     for checkout, stage in ((shared_checkout("762eaf45"), "begin"), (ROOT, "finish")):
         done = subprocess.run(
             [sys.executable, "-P", Path(__file__).with_name("langgraph_old_runs.py"), stage],
