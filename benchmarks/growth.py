@@ -30,6 +30,7 @@ from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.watermark import Watermark
+from osprotocol._store.reader import Need
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.protocol.run import RunStatus
 from tests.postgres.server import Server, find_binaries
@@ -116,11 +117,11 @@ async def _result(execution: Any) -> Any:
 class _Explaining(PostgresReader):
     """Prints how the server finds what is asked."""
 
-    def _query(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
-        connection = self._connected()
-        plan = connection.execute(f"EXPLAIN (ANALYZE, COSTS OFF) {connection._queries[query]}", arguments).rows
-        print("\n".join(f"    {line[:_WIDTH]}" for (line,) in plan))
-        return super()._query(query, arguments)
+    def _query(self, needs: list[Need]) -> list[list[tuple[Any, ...]]]:
+        queries = self._connected()._queries
+        for plan in super()._query([(f"EXPLAIN (ANALYZE, COSTS OFF) {queries[name]}", given) for name, given in needs]):
+            print("\n".join(f"    {line[:_WIDTH]}" for (line,) in plan))
+        return super()._query(needs)
 
 
 def _explain(url: str) -> None:
@@ -128,7 +129,7 @@ def _explain(url: str) -> None:
     queries = Queries(address.schema)
     reading = _Explaining(address.shown, lambda: Connection(address, queries), Watermark(), Replication(), lambda: None)
     print("\nclaim:\n")
-    reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100))
+    reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100, "null", '["quick"]'))
     pages: dict[str, RunPage | RequestPage] = {
         "list": RunPage(Filter(), 50, None, DIALECT),
         "list of those that wait": RunPage(Filter(status=(RunStatus.AWAITING,)), 50, None, DIALECT),

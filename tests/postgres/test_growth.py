@@ -10,6 +10,7 @@ from typing import Any
 import psycopg
 import pytest
 
+from benchmarks import growth
 from osprotocol import Client, Limit, RunOptions
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import schedules
@@ -156,3 +157,12 @@ async def test_ten_times_the_runs_take_no_more_round_trips(database: Any, statem
 async def test_answered_runs_go_before_newer_ones(database: Any) -> None:
     with database() as url:
         await check_answered_runs_go_before_newer_ones(url)
+
+
+async def test_the_benchmark_prints_its_plans_and_its_table(primary, monkeypatch, capsys):
+    """It uses the store's internals, and `make bench` does not run it."""
+    monkeypatch.setattr(growth, "_ROUNDS", 1)
+    await growth._compare(primary.url, finished=100, waiting=100)
+    plans, table = capsys.readouterr().out.split("| p50, ms |")
+    assert "Execution Time" in plans
+    assert "| inbox |" in table
