@@ -5,8 +5,9 @@ import contextlib
 
 import pytest
 
-from osprotocol import Budget, Context, current_step, step, task, testing, workflow
+from osprotocol import Budget, Context, Retry, current_step, step, task, testing, workflow
 from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.core.pools.threads import StepThreads
 from osprotocol.connect import connect_hooked
 from osprotocol.testing.clock import VirtualClock
 from tests.processes.waiting import until
@@ -138,3 +139,50 @@ async def test_a_task_expires_while_its_parent_asks_for_more_budget():
             await run.respond(100)
             await run.wait()
     assert sent == []
+
+
+@pytest.mark.parametrize("ending", ["automatic retry", "failure", "cancel"])
+async def test_a_retry_asks_nobody_about_a_step_that_was_stopped_before_its_thread_began(monkeypatch, ending):
+    effects, submitted, submit, held = [], asyncio.Event(), StepThreads.submit, []
+    outages = [] if ending == "cancel" else [ConnectionError()]
+
+    def start_slowly(self, function):
+        if submitted.is_set():
+            return submit(self, function)
+        submitted.set()
+        held.append(function)
+        return asyncio.get_running_loop().create_future()
+
+    def start_now(self, future, run_id, name):
+        future.get_loop().call_soon(lambda: future.set_result(held.pop()()))
+
+    monkeypatch.setattr(StepThreads, "submit", start_slowly)
+    monkeypatch.setattr(StepThreads, "abandon", start_now)
+
+    @step(at_most_once=True)
+    def pay() -> None:
+        effects.append("pay")
+
+    async def ship() -> None:
+        await submitted.wait()
+        if outages:
+            raise outages.pop()
+
+    async def framework(ctx):
+        await asyncio.gather(ctx.step(pay), ctx.step(ship))
+
+    @workflow(name="start.slow-thread", retry=Retry(attempts=int(ending == "automatic retry"), delay_ms=0))
+    async def order(ctx: Context) -> None:
+        await ctx.host(framework(ctx))
+
+    async with testing.connect() as client:
+        run = await order.start()
+        await submitted.wait()
+        if ending == "cancel":
+            await run.cancel()
+        if ending != "automatic retry":
+            await run.wait()
+            run = await run.retry()
+        await client.clock.settle()
+        await run.refresh()
+        assert (run.status, effects) == ("completed", ["pay"])

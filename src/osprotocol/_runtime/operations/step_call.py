@@ -21,9 +21,10 @@ class StepCall(DescribedStep):
         title: the title that people see, if its function declares one.
         bookmarks: of its iterators, if it may be tried again.
         remark: a note to append to the message of its failure.
+        is_unstarted: it runs at most once, and was stopped before its function was called.
     """
 
-    __slots__ = ("attempt", "bookmarks", "branch", "key", "remark", "title")
+    __slots__ = ("attempt", "bookmarks", "branch", "is_unstarted", "key", "remark", "title")
 
     def __init__(self, attempt: Attempt, branch: Branch, definition: StepDefinition, arguments: Arguments) -> None:
         DescribedStep.__init__(self, attempt.caller, branch.next_position(), definition, arguments)
@@ -32,6 +33,7 @@ class StepCall(DescribedStep):
         self.title: str | None = None
         self.remark: str | None = None
         self.bookmarks: Bookmarks | None = None
+        self.is_unstarted = False
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         digest = f"{self.digest}{self.names}"

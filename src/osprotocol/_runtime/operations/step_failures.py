@@ -34,7 +34,8 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
         info["message"] = f"{info['message']} ({call.remark})"
     if call.key is not None:
         info[KEY] = call.key
-    if isinstance(error, TerminalError | BudgetExceededError) or call.definition.options.at_most_once:
+    is_used_up = call.definition.options.at_most_once and not call.is_unstarted
+    if isinstance(error, TerminalError | BudgetExceededError) or is_used_up:
         info["terminal"] = True
     if isinstance(error, Withdrawn):
         return info  # never delivered to code: `ctx.host` recognizes it by its name

@@ -29,6 +29,14 @@ def start_entry(call: StepCall) -> c.Entry:
     return call.entry("step.started", None if call.key is None else encode({KEY: call.key}))
 
 
+def withdraw_start(call: StepCall) -> None:
+    """Record that an at-most-once step was stopped before its function was called, so that a retry asks nobody."""
+    if call.definition.options.at_most_once and not call.attempt.claim.is_over:
+        call.is_unstarted = True
+        call.attempt.out.set_starting(call.branch, start_entry(call))
+        call.attempt.out.withdraw_starts((call.branch,))
+
+
 async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededError | None:
     """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
 

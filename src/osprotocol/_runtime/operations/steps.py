@@ -40,7 +40,7 @@ from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
-from osprotocol._runtime.operations.step_start import start_entry, wait_to_begin
+from osprotocol._runtime.operations.step_start import start_entry, wait_to_begin, withdraw_start
 from osprotocol._runtime.operations.transactional import add_receipt, has_receipt_key
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
@@ -409,9 +409,11 @@ async def _in_thread(
 ) -> Any:
     """Run a synchronous function in a thread. If the wait is cancelled, its result is recorded late and not used."""
     attempt, started_at = call.attempt, step.started_at
-    is_abandoned, is_cleanup = False, attempt.cancellation.is_delivered
+    has_thread, is_abandoned, is_cleanup = False, False, attempt.cancellation.is_delivered
 
     def run() -> Any:
+        nonlocal has_thread
+        has_thread = True  # each side sets its flag before it reads the other's
         if is_abandoned:
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         thread = threading.get_native_id()
@@ -449,6 +451,8 @@ async def _in_thread(
         attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
         future.add_done_callback(lambda done: _record_late(call, done, started_at))
         is_stopped = call.branch.is_withdrawn or (attempt.cancellation.is_delivered and not is_cleanup)  # or timed out
+        if is_stopped and not has_thread:
+            withdraw_start(call)
         if not attempt.claim.is_over and (is_stopped or attempt.cancellation.has_concurrency_limit()):
             attempt.cancellation.add_thread(call.position, call.name, future)
         raise
