@@ -266,6 +266,12 @@ def timeout_at(state: RunState) -> int | None:
     return state.active_since + policy.timeout_ms * US_PER_MS - state.active_us
 
 
+def is_out_of_time(state: RunState, now: int) -> bool:
+    """Return whether a timeout that ends the attempt has passed, and is not recorded yet."""
+    due = timeout_at(state)
+    return due is not None and due <= now and parse_policy(state.policy).on_timeout != "continue"
+
+
 def timeout_left(state: RunState) -> int | None:
     """Return the attempt's remaining timeout in microseconds while its clock is stopped; None while it runs."""
     policy = parse_policy(state.policy)

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Literal, TypeAlias, get_args
 
 from osprotocol._lifecycle.holds import Hold, hold_on
+from osprotocol._lifecycle.transition import is_out_of_time
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.scheduler import Scheduler
@@ -36,6 +37,8 @@ class Gate:
         self.holds = _NONE if self._stored is None else _NONE | {self._stored}
         self.is_paused = self._stored is not None
         self.waiting: list[Wait] | None = None
+        if self._claim.state.due_at is not None:
+            self.update()
 
     def hold(self, reason: Reason, applies: bool = True) -> None:
         """Add a reason, or remove it if it no longer `applies`."""
@@ -43,8 +46,11 @@ class Gate:
         self.is_paused = not _PAUSES.isdisjoint(self.holds)
 
     def update(self) -> None:
-        """Apply the hold that the run's state has now."""
-        before, self._stored = self._stored, hold_on(self._claim.state)
+        """Apply the hold that the run's state has now, or that of a timeout which its worker has yet to record."""
+        state = self._claim.state
+        before, self._stored = self._stored, hold_on(state)
+        if self._stored is None and state.due_at is not None and is_out_of_time(state, self._claim.owner.clock.now()):
+            self._stored = "timeout"
         if before is not None:
             self.hold(before, applies=False)
         if self._stored is not None:

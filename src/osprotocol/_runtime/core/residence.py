@@ -82,11 +82,12 @@ class Residence:
         claim, gate, (wake_at, has_more) = self._claim, self._gate, self._outlook()
         state, owner = claim.state, claim.owner
         due = min((at for at in (wake_at, timeout_at(state)) if at is not None), default=None)
-        if not gate.is_paused and (has_more or (due is not None and due <= owner.clock.now())):
+        is_due = due is not None and due <= owner.clock.now()
+        if (not gate.is_paused and (has_more or is_due)) or gate.holds == {"timeout"}:
             return  # the outcome or the timeout is handled as soon as the loop gets to it
         if gate.holds & {"shutdown", "queue"}:
             self.park_now()
-        elif owner.linger_s > 0:
+        elif owner.linger_s > 0 or (state.cancel == "cancelling" and wake_at is not None):
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")
@@ -94,8 +95,8 @@ class Residence:
             if self._linger is None:  # a copy of the context variables would keep the attempt alive
                 self._linger = owner.loop.call_later(owner.linger_s, self.park, context=Context())
                 owner.on_attempt_idle(claim)
-        # Cleanup that sleeps, or whose request is about to be rejected, would be claimed again at once, for ever.
-        elif state.cancel != "cancelling" or (wake_at is None and not self.scheduler.pending_lookups):
+        # Cleanup whose request is about to be rejected would be claimed again at once, for ever.
+        elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
 
     def activate(self, *, is_stored: bool = False) -> None:
@@ -119,6 +120,8 @@ class Residence:
     def park(self) -> None:
         """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
         claim, scheduler = self._claim, self.scheduler
+        if claim.state.cancel == "cancelling" and self._outlook()[0] is not None:
+            return  # a cleanup that sleeps would be claimed again at once, each time with a new deadline
         self._stop_lingering()
         if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._replay.is_over:
             return
