@@ -39,7 +39,7 @@ def after_publishing(run: Any, folder: Path, *fixed: str) -> Any:
 def test_the_report_has_only_the_fields_that_the_lab_writes(run: Any) -> None:
     written = run["harnesses"]["parked"]
     for published in published_runs():
-        assert (published.keys(), published["facts"].keys() | {"version"}) == (run.keys(), run["facts"].keys())
+        assert (published.keys(), published["facts"].keys()) == (run.keys(), run["facts"].keys())
     for result in RESULTS:
         assert result.keys() == written.keys()
         assert all(failure.keys() == written["failures"][0].keys() for failure in result["failures"])

@@ -227,8 +227,7 @@ def figures() -> str:
             for name, (what, unit) in HARNESSES.items()
             if latest[name]["commit"] == commit
         ]
-        version = facts.get("version", "Earlier code")
-        lines += [f"| **{version}** | **at {commit} on {facts['date']}** | | |", *rows] if rows else []
+        lines += [f"| **{facts['version']}** | **at {commit} on {facts['date']}** | | |", *rows] if rows else []
     results = [result for run in runs for result in run["harnesses"].values()]
     if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:
         lines += ["", "Open failures:", "", *problems]
