@@ -74,6 +74,10 @@ class StepCall(DescribedStep):
         """Execute a stand-in or a wrapper of its function, perhaps with another idempotency key."""
         self.definition, self.key = definition, key or self.key
 
+    def mark_unstarted(self) -> None:
+        """Note that its function will not be called after all."""
+        self.is_unstarted = True
+
     def rewind(self, error: Exception) -> bool:
         """Rewind its iterators for another try. If that is not possible, return False and set `remark`."""
         if self.bookmarks is not None and not self.definition.options.process:  # a process reads its own copy

@@ -32,7 +32,7 @@ def start_entry(call: StepCall) -> c.Entry:
 def withdraw_start(call: StepCall) -> None:
     """Record that an at-most-once step was stopped before its function was called, so that a retry asks nobody."""
     if call.definition.options.at_most_once and not call.attempt.claim.is_over:
-        call.is_unstarted = True
+        call.mark_unstarted()
         call.attempt.out.set_starting(call.branch, start_entry(call))
         call.attempt.out.withdraw_starts((call.branch,))
 
