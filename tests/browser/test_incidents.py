@@ -69,7 +69,7 @@ async def test_incidents_show_on_today_and_end_from_there(idle_desk, viewport, t
         await expect(retrying).to_contain_text(
             re.compile(r"3\s+Retrying: .*CRM is down.*first failed.*next try in", re.S)
         )
-        await expect(backlog).to_contain_text(re.compile(r"120\s+wait for a free worker, the oldest for"))
+        await expect(backlog).to_contain_text(re.compile(r"120\s+are waiting for a free worker, the oldest for"))
         await expect(stopped).to_contain_text(re.compile(r"1\s.*check_fraud.*stopped", re.S))
         await check_look(page, tmp_path / "today.png")
 
@@ -126,7 +126,7 @@ async def test_each_workflow_of_a_backlog_can_be_paused_from_its_one_row(idle_de
     async with connect(idle_desk.database, queues="media", concurrency=1, grace=0):
         await page.goto("/today")
         backlog = page.locator("[data-id^=backlog-]")
-        await expect(backlog).to_contain_text(re.compile(r"201\s+wait for a free worker"))
+        await expect(backlog).to_contain_text(re.compile(r"201\s+are waiting for a free worker"))
         await check_look(page, tmp_path / "today.png")
         await backlog.get_by_role("button", name="Pause workflow crop_photo").click()
         await expect(page.locator("[data-id^=paused-]")).to_contain_text("Workflow crop_photo is paused")

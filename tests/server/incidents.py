@@ -80,15 +80,15 @@ async def throughput_includes_child_runs_and_ends_after_an_hour(made):
 
 async def runs_behind_a_limit_are_on_today(made):
     await made.client.start_many(dawdling.with_options(limit=Limit(1)), [60] * 3)
-    assert "2 runs wait behind a limit." in (await get(made, "/today")).text
+    assert "2 runs are waiting behind a limit." in (await get(made, "/today")).text
 
 
 async def many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_time(made):
     await made.client.start_many(dawdling.with_options(limit=Limit(1), start_at=20), [3_600] * 101)
     await made.client.clock.advance(50)
     page = (await get(made, "/today")).text
-    assert "100 runs of dawdling wait behind a limit." in page
-    assert "wait behind a limit, the oldest for 30 s" in page
+    assert "100 runs of dawdling are waiting behind a limit." in page
+    assert "are waiting behind a limit, the oldest for 30 s" in page
     assert await samples(made, "osp_queue_limited", workflow="dawdling") == [100]
 
 

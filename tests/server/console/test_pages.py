@@ -100,7 +100,7 @@ async def test_today_counts_what_waits_for_people() -> None:
         await made.start("operator", "guarded-by-name", ["somebody-else"])
         _, page = await opened(made, "approver", "/today")
         assert "<title>(1) Today" in page
-        assert "2 requests wait for people, the oldest for 0 s. 1 of them is for you." in text_of(page)
+        assert "2 requests are waiting for people, the oldest for 0 s. 1 of them is for you." in text_of(page)
         assert "Publish Tokyo? for you" in text_of(page)
         assert "for somebody-else" in text_of(page)
 
@@ -110,7 +110,7 @@ async def test_viewers_are_not_told_that_something_needs_them() -> None:
     async with world() as made:
         await made.start("operator", "guarded", "Tokyo")
         _, page = await opened(made, "viewer", "/")
-        assert "1 request waits for people." in text_of(page)
+        assert "1 request is waiting for people." in text_of(page)
         assert "for you" not in text_of(page)
         assert "<title>Today" in page
 

@@ -154,7 +154,7 @@ def _blocked(survey: Survey) -> Iterator[Incident]:
         detail, _, remedy = describe_cycle(cycles[0]).rpartition("; ")
         yield Incident(
             "deadlock", limit, sum(map(len, cycles)), None, "critical",
-            f"Runs wait for each other's places in {count(len(cycles), 'deadlock')}", remedy,
+            f"Runs are waiting for each other's places in {count(len(cycles), 'deadlock')}", remedy,
             f"runs/{cycles[0][0].run_id}", detail, tuple({one.workflow for cycle in cycles for one in cycle}),
         )  # fmt: skip
     if survey.jams:
@@ -221,7 +221,8 @@ def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
         yield Incident(
             "limited", name, lane.limited, _before(survey, lane.oldest_limited_ms),
             _warning_if(lane.oldest_limited_ms > _TOO_LONG_MS and not lane.completed_last_hour),
-            f"{name}: {lane.limited:,} runs wait behind a limit, the oldest for {duration(lane.oldest_limited_ms)}",
+            f"{name}: {lane.limited:,} runs are waiting behind a limit, "
+            f"the oldest for {duration(lane.oldest_limited_ms)}",
             "check the runs that hold its slots, or raise the limit", _waiting_runs(lane.workflow),
         )  # fmt: skip
     if retries := lane.retrying:

@@ -45,7 +45,7 @@ async def reassign(
         text = f"{new} answers for {old}" if one.problem is None else f"not reassigned: {one.problem}"
         session.write(one, f"{one.request_id}: {text}")
     if not results:
-        say(f"no open request waits for {old}")
+        say(f"no open request is waiting for {old}")
     if rejected := sum(one.outcome == "refused" for one in results):
         problem = f"{rejected} of {len(results)} requests could not be reassigned; choose another person for them"
         raise CommandError(problem, "not-reassigned", ExitCode.CONFLICT)

@@ -38,7 +38,7 @@ async def test_the_page_says_who_asks_what_and_what_happens() -> None:
         page = (await browser.get(f"/requests/{request.id}")).text
         for words in (
             "Page-approve", "started by", "operator", "Publish Tokyo?", "Tokyo", str(2**53 + 1), "UTC",
-            "The run continues.", "Without an answer, it is rejected.", "Nobody has checked them", request.digest,
+            "The run continues.", "Without an answer, it is rejected.", "does not verify them", request.digest,
         ):  # fmt: skip
             assert words in page, words
 

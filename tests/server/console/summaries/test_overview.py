@@ -47,7 +47,7 @@ async def renew(ctx: Context, customer: str) -> None:
             Overview(ended=9, working=5, workers=2, queues=[lane(executing=3)]),
             (
                 "Nothing needs you.", "9 runs ended in 24 hours.",
-                "3 runs are in progress on 2 workers.", "2 runs wait for a timer or a child run.",
+                "3 runs are in progress on 2 workers.", "2 runs are waiting for a timer or a child run.",
             ),
         ),
         (Overview(failed=118, same_cause=115), ("118 runs failed in 24 hours, 115 of them for one reason.", READY)),
@@ -58,13 +58,13 @@ async def renew(ctx: Context, customer: str) -> None:
             Overview(failed=1, same_cause=1, open_requests=5, mine=1, oldest=NOW - timedelta(hours=4)),
             (
                 "1 run failed in 24 hours.",
-                "5 requests wait for people, the oldest for 4 h.", "1 of them is for you.", READY,
+                "5 requests are waiting for people, the oldest for 4 h.", "1 of them is for you.", READY,
             ),
         ),
-        (Overview(open_requests=1, mine=1, oldest=NOW), ("1 request waits for you.", READY)),
+        (Overview(open_requests=1, mine=1, oldest=NOW), ("1 request is waiting for you.", READY)),
         (
             Overview(open_requests=200, has_more_requests=True, incidents=incidents(stopped=STOPPED)),
-            ("50 runs stopped and need a developer.", "200+ requests wait for people.", READY),
+            ("50 runs stopped and need a developer.", "200+ requests are waiting for people.", READY),
         ),
         (
             Overview(workers=0, failed=1, same_cause=1),

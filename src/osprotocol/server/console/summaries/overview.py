@@ -68,7 +68,7 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     if overview.workers and not overview.of_kind("worker"):
         lines += _work_sentences(overview)
     if limited := sum(one.limited for one in overview.queues if not one.has_limit_backlog):
-        lines.append(f"{count(limited, 'run waits', 'runs wait')} behind a limit.")
+        lines.append(f"{count(limited, 'run is', 'runs are')} waiting behind a limit.")
     return tuple(lines)
 
 
@@ -87,9 +87,9 @@ def _sentences_on(kind: Kind, overview: Overview) -> Iterable[str]:
         yield f"{count(runs, 'run stopped and needs', 'runs stopped and need')} a developer."
     elif kind == "backlog":
         oldest = duration(max(one.oldest_wait_ms for one in lanes))
-        yield f"{count(runs, 'run waits', 'runs wait')} for a free worker, the oldest for {oldest}."
+        yield f"{count(runs, 'run is', 'runs are')} waiting for a free worker, the oldest for {oldest}."
     elif kind == "limited":
-        yield f"{runs:,} runs of {listed(sorted({one.workflow for one in lanes}))} wait behind a limit."
+        yield f"{runs:,} runs of {listed(sorted({one.workflow for one in lanes}))} are waiting behind a limit."
     elif kind == "failed":
         if failed := overview.failed + sum(one.deleted for one in own):
             alike = f"{overview.same_cause:,} of them" if overview.same_cause < failed else "all"
@@ -108,17 +108,17 @@ def _work_sentences(overview: Overview) -> Iterable[str]:
         yield f"{workers} {'is' if overview.workers == 1 else 'are'} ready."
     accounted = executing + sum(one.ready + (one.retrying.runs if one.retrying else 0) for one in queues)
     if overview.working > accounted:
-        yield f"{count(overview.working - accounted, 'run waits', 'runs wait')} for a timer or a child run."
+        yield f"{count(overview.working - accounted, 'run is', 'runs are')} waiting for a timer or a child run."
 
 
 def _request_sentences(overview: Overview, now: datetime) -> Iterable[str]:
     if overview.open_requests:
         number = f"{overview.open_requests}{'+' if overview.has_more_requests else ''}"
-        waits = "request waits" if number == "1" else "requests wait"
+        requests_are = "request is" if number == "1" else "requests are"
         whom = "you" if overview.mine == overview.open_requests else "people"
         since = (
             f", the oldest for {rough(now - overview.oldest)}" if overview.oldest and overview.open_requests > 1 else ""
         )
-        yield f"{number} {waits} for {whom}{since}."
+        yield f"{number} {requests_are} waiting for {whom}{since}."
         if 0 < overview.mine < overview.open_requests:
             yield f"{overview.mine} of them {'is' if overview.mine == 1 else 'are'} for you."
