@@ -241,7 +241,7 @@ async def release_notes(ctx: Context, request: ReleaseInput) -> ReleaseNotes:
     draft = await ctx.step(write_draft, request.repository, history, groups, size)
     ctx.report_progress(total - 3, total, "draft written")
 
-    question = f"Publish these notes of {commits_text(len(hashes))}?"
+    question = f"Publish the release notes for {commits_text(len(hashes))}?"
     approval = await ctx.wait_for_approval(question, payload={"draft": draft})
     approval.require()
     ctx.report_progress(total - 2, total, f"approved by {approval.approved_by}")

@@ -21,7 +21,7 @@ PART_S = 2.5
 
 async def take_all(samples: Path, target: Path) -> list[str]:
     """Take every picture; gives the complaints."""
-    from console_samples import ARTICLE, DATABASE, make_runs  # type: ignore[import-not-found, unused-ignore]
+    from console_samples import ARTICLE, DATABASE, prepare_samples  # type: ignore[import-not-found, unused-ignore]
     from playwright.async_api import FloatRect, Page, async_playwright
 
     from tests.browser.desk import Desk, open_desk
@@ -47,23 +47,22 @@ async def take_all(samples: Path, target: Path) -> list[str]:
         return await desk.sign_in(VIEWER, viewport=size, color_scheme=scheme, reduced_motion="reduce")
 
     async def take_from(desk: Desk) -> None:
-        await make_runs(desk.client)
         runs = (await desk.client.runs(limit=50)).items
         requests = {request.workflow: request for request in (await desk.client.requests()).items}
         failed = next(run for run in runs if run.status == "failed")
         article = await desk.client.get(next(run.id for run in runs if run.workflow == "publish_article"))
         page = await window(desk)
-        await take(page, "today", "/")
+        await take(await window(desk, height=690), "today", "/")
         await take(page, "inbox", "/inbox")
         await take(page, "runs", "/runs")
         await take(page, "workflows", "/workflows")
         await take(page, "start", "/workflows/pay_invoice/start")
-        await take(page, "audit", "/audit")
+        await take(await window(desk, height=600), "audit", "/audit")
         await take(await window(desk, 900, 1_060), "request", f"/requests/{requests['pay_invoice'].id}")
         await take(await window(desk, 390), "phone", f"/requests/{requests['pay_invoice'].id}")
         await take(await window(desk, scheme="dark"), "run-dark", f"/runs/{failed.id}")
         # A run with a history: a wait, a pause, an answer, and another wait, each long enough to be seen.
-        await article.pause("Marketing looks at the title first.", by="Jonas Weber")
+        await article.pause("Marketing wants to check the title.", by="Jonas Weber")
         await asyncio.sleep(PART_S)
         await article.resume(by="Jonas Weber")
         await article.respond(ARTICLE.model_dump(mode="json"), by="Maria Sommer")
@@ -71,6 +70,7 @@ async def take_all(samples: Path, target: Path) -> list[str]:
         await take(page, "run", f"/runs/{article.id}")
         complaints.extend(desk.watch.problems)
 
+    await prepare_samples()
     async with async_playwright() as playwright:
         browser = await playwright.chromium.launch(executable_path=find_browser(), args=ARGUMENTS)
         async with open_desk(browser, samples) as desk:

@@ -137,7 +137,7 @@ def test_a_wrong_answer_leaves_the_run_to_be_gone_on_with(tmp_path: Path, reposi
     assert "is not valid" in refused.stderr
     done = start(tmp_path, repository, "--folder", tmp_path / "out")
     assert "Continuing run" in done.stdout
-    assert "Publish these notes" not in done.stdout
+    assert "Publish the release notes" not in done.stdout
     assert (tmp_path / "out" / "garden-0.1.0.md").exists()
 
 
@@ -181,7 +181,7 @@ class Terminal:
 def test_in_a_terminal_it_asks_there(tmp_path: Path, repository: Path) -> None:
     """In a terminal the draft is shown and the questions are asked; an invalid version is asked for again."""
     terminal = Terminal(tmp_path, arguments(repository, "--folder", tmp_path / "out"))
-    terminal.read_until("Publish these notes of 2 commits? [y/n]")
+    terminal.read_until("Publish the release notes for 2 commits? [y/n]")
     assert "## Fixed" in terminal.seen
     terminal.type("perhaps")
     terminal.read_until("please answer y or n")
@@ -203,7 +203,7 @@ def test_one_commit_and_no_tag_are_told_as_such(tmp_path: Path) -> None:
     git(folder, "commit", "-qm", "Plant it", "--allow-empty")
     done = start(tmp_path, folder, "--folder", tmp_path / "out")
     assert done.returncode == 0, done.stderr
-    assert "Asked: Publish these notes of 1 commit?" in done.stdout
+    assert "Asked: Publish the release notes for 1 commit?" in done.stdout
     assert "Asked: Which version is it? (last tag: none yet)" in done.stdout
     assert "1 commits" not in done.stdout + (tmp_path / "out" / "seed-0.1.0.md").read_text(encoding="utf-8")
 
