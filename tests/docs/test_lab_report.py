@@ -77,11 +77,18 @@ def test_a_run_of_every_harness_replaces_the_earlier_runs(run: Any, tmp_path: Pa
     assert after_publishing(run, tmp_path, *HARNESSES) == [run]
 
 
-def test_a_result_is_shown_with_its_version_and_date(run, tmp_path, monkeypatch):
+def test_a_result_is_shown_with_its_commit(run, tmp_path, monkeypatch):
     after_publishing(run, tmp_path)
     monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
-    facts = run["facts"]
-    assert f"| **{__version__}** | **at {facts['commit']} on {facts['date']}** |" in guarantees.figures()
+    assert "| 4 fleets | 1 | abc1234 |" in guarantees.figures()
+
+
+def test_the_results_are_shown_with_their_versions_and_oldest_date(run, tmp_path, monkeypatch):
+    run["facts"]["date"] = "2020-02-02"
+    after_publishing(run, tmp_path)
+    monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
+    assert __version__ in guarantees.figures()
+    assert "No result is older than 2020-02-02." in guarantees.figures()
 
 
 def test_a_run_is_published_once(run: Any, tmp_path: Path) -> None:

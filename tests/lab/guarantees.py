@@ -16,13 +16,13 @@ REPORT = _ROOT / "docs" / "lab-report.json"
 
 HARNESSES = {
     "simulation": ("whole systems on virtual time: processes, people, faults and clocks", "schedules"),
-    "power_loss": ("the disks that a power cut may leave", "disk images"),
+    "power_loss": ("databases are opened as a power cut may leave them", "disk images"),
     "io_faults": ("every call to the disk fails: once, in a burst, and for a while", "faults"),
     "forked_kills": ("workers are killed at any instant", "rounds"),
     "named_points": ("processes die at chosen points of the code, and at pairs of them", "cases"),
     "product_kills": ("whole servers and their workers are killed under load", "rounds"),
     "histories": ("the answers to concurrent calls fit one order of events", "histories"),
-    "real_histories": ("the same, with real processes", "histories"),
+    "real_histories": ("as `histories`, with real processes", "histories"),
     "permutations": ("parallel branches complete in every order", "orders"),
     "oracle": ("generated workflows do what plain Python does, on both engines", "seeds"),
     "deploys": ("generated workflows are edited under a waiting or failed run", "programs"),
@@ -37,7 +37,7 @@ HARNESSES = {
     "deliveries": ("webhooks are delivered by processes that die, to receivers that are down", "schedules"),
     "votes": ("people vote over every channel at the same time, and for each other", "histories"),
     "soak": ("a server under steady load does not grow", "run"),
-    "mutants": ("known bugs are put back, and named tests must find them", "mutants"),
+    "mutants": ("known bugs are reintroduced, and named tests must find them", "mutants"),
 }
 """What each harness does, and what one of its cases is, in the plural."""
 
@@ -212,22 +212,22 @@ def held_by(name: str) -> str:
 def figures() -> str:
     """A table with the latest result of each harness, then every published failure."""
     runs, latest = published_runs(), _latest_results()
-    cores, python, sqlite = (
-        " or ".join(dict.fromkeys(str(run["facts"][fact]) for run in runs)) for fact in ("cores", "python", "sqlite")
+    version, cores, python, sqlite = (
+        " or ".join(dict.fromkeys(str(run["facts"][fact]) for run in runs))
+        for fact in ("version", "cores", "python", "sqlite")
     )
+    oldest_date = min(run["facts"]["date"] for run in runs)
     lines = [
-        f"On {cores} cores, with Python {python} and SQLite {sqlite}.",
+        f"Version {version} on {cores} cores, with Python {python} and SQLite {sqlite}.",
+        f"No result is older than {oldest_date}.",
         "",
-        "| Harness | What happens | Cases | Failed |",
-        "| --- | --- | --: | --: |",
+        "| Harness | What happens | Cases | Failed | Commit |",
+        "| --- | --- | --: | --: | --- |",
     ]
-    for commit, facts in {run["facts"]["commit"]: run["facts"] for run in reversed(runs)}.items():
-        rows = [
-            f"| `{name}` | {what} | {cases_of(name, latest[name], unit)} | {len(latest[name]['failures'])} |"
-            for name, (what, unit) in HARNESSES.items()
-            if latest[name]["commit"] == commit
-        ]
-        lines += [f"| **{facts['version']}** | **at {commit} on {facts['date']}** | | |", *rows] if rows else []
+    for name, (what, unit) in HARNESSES.items():
+        result = latest[name]
+        cases = cases_of(name, result, unit)
+        lines.append(f"| `{name}` | {what} | {cases} | {len(result['failures'])} | {result['commit']} |")
     results = [result for run in runs for result in run["harnesses"].values()]
     if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:
         lines += ["", "Open failures:", "", *problems]
