@@ -14,9 +14,9 @@ from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
 
-from suite import bridge_part, deployed_part, machine, page, queues_part, shapes_part, sqlite_part, tasks_part
+from suite import bridge_part, deployed_part, headline, machine, page, queues_part, shapes_part, sqlite_part, tasks_part
 from suite.part import Plan
-from suite.places import CHECKOUT, DATA, PAGE, README, WORK
+from suite.places import CHECKOUT, DATA, PAGE, WORK
 
 PARTS = {
     "tasks": tasks_part,
@@ -53,8 +53,7 @@ def main() -> int:
         (WORK / f"{name}.json").write_text(json.dumps({"facts": facts, "rounds": section.values}, indent=2) + "\n")
         if options.write:
             page.replace(PAGE, name, f"{page.heading(PARTS[name].TITLE)} {facts}\n\n{section.text}")
-            if section.headline is not None:
-                page.replace(README, name, section.headline)
+            headline.write()
         has_failures |= section.has_failures
     return int(has_failures)
 

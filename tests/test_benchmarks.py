@@ -11,10 +11,11 @@ from tests.patience import PATIENCE_S
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
     from shapes.shape import Row
-    from suite import bridge_part, deployed_part, page, queues_part, report, servers, shapes_part, tasks_part
+    from suite import bridge_part, deployed_part, headline, page, queues_part, report, servers, shapes_part, tasks_part
     from suite.figures import Figure
     from suite.part import Plan, in_turn
     from suite.phases import Outcome
+    from suite.places import PAGE, README
     from suite.relay import HOST, Relay
     from suite.results import Results
 
@@ -126,8 +127,8 @@ def test_a_target_of_a_deployment_is_for_the_ratio_if_there_is_a_baseline():
     rates = {"plain": {"rate": 1_000}, "on-failed": {"rate": 700}, "large-result": {"rate": 700}}
     results = results_of(rates | {"readers": {"delay": 0.6, "lost": 0}, "file-osp": {"result": 5}})
     assert list(deployed_part.missed(results)) == [
-        "2 ms away: `on_failed` vs. plain tasks, tasks/s: at least 0.8 ×, not 0.700 ×",
-        "20 ms away: token delay for 200 readers, s: at most 0.5, not 0.600",
+        "2 ms round trip: `on_failed` vs. plain tasks, tasks/s: at least 0.8 ×, not 0.700 ×",
+        "20 ms round trip: token delay for 200 readers, s: at most 0.5, not 0.600",
     ]
 
 
@@ -162,3 +163,39 @@ def test_a_part_replaces_only_its_own_section(tmp_path):
     document.write_text(f"<!-- measured: a -->\nold\n<!-- end of a -->\n{other}")
     page.replace(document, "a", "new")
     assert document.read_text() == f"<!-- measured: a -->\n\nnew\n\n<!-- end of a -->\n{other}"
+
+
+def test_the_readme_has_the_published_figures():
+    shown = page.section(README.read_text(encoding="utf-8"), headline.SECTION)
+    assert shown == headline.table(PAGE.read_text(encoding="utf-8")), "in benchmarks/, run: python -m suite.headline"
+
+
+def test_the_headline_uses_titles_that_the_benchmarks_write():
+    used = {*headline.ROW_BY_ENGINE.values(), *headline.TASK_QUEUES}
+    used |= {figure for _, figure, _ in headline.WORKFLOW_FIGURES + headline.TASK_FIGURES}
+    written = {contender.title for contender in queues_part.CONTENDERS + tasks_part.CONTENDERS}
+    written |= {figure.label for figure in queues_part.FIGURES + tasks_part.FIGURES}
+    assert used <= written
+
+
+def test_the_headline_marks_the_best_of_those_that_were_measured():
+    workflows = report.table(["", "10-step runs/s"], [["osprotocol, 1 workflow", "1,200"], ["DBOS queue", "90.0"]])
+    tasks = report.table(["", *headline.TASK_QUEUES], [["enqueue, ms", "10.0", "**3.00**", "**2.00**"]])
+    text = f"<!-- measured: queues -->{workflows}<!-- end of queues -->"
+    text += f"<!-- measured: tasks -->{tasks}<!-- end of tasks -->"
+    assert "| throughput, runs/s | **1,200** | 90.0 | – |" in headline.table(text)
+    assert "| enqueue, ms | 10.0 | 3.00 | **2.00** |" in headline.table(text)
+
+
+def test_celery_is_bold_where_it_beats_the_bridge_on_either_engine():
+    titles = list(bridge_part.TITLES.values())
+    figures = [{"drain": 500, "enqueue": 9}, {"drain": 600, "enqueue": 4}, {"drain": 400, "enqueue": 5}]
+    results = results_of(dict(zip(titles, figures, strict=True)))
+    assert bridge_part.table(results, titles).split("**")[1::2] == ["500"]
+
+
+def test_only_an_alternative_that_beats_a_deployment_is_bold():
+    alternatives = {"file-osp": {"result": 8, "webs": 400}, "file-huey": {"result": 50, "webs": 800}}
+    results = results_of(alternatives | {"plain": {"rate": 900}, "on-failed": {"rate": 700}})
+    cells = [cell for row in deployed_part.ROWS for cell in deployed_part.cells(results, row)]
+    assert [cell for cell in cells if "**" in cell] == ["**800**"]

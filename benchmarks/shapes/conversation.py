@@ -37,8 +37,8 @@ async def measure(setting: Setting) -> list[Row]:
     long, short = setting.size(500), setting.size(50)
     turn = f"turn {long} of a conversation vs. turn {short}"
     passed = Row(f"{turn}, with the history as an argument", "ms", 10, [], [])
-    kept = Row(f"{turn}, without", "ms", 2, [], [])
-    held = Row(f"the longest that a cold replay of {long} turns holds the event loop, ms", "", 50, [])
+    kept = Row(f"{turn}, without that argument", "ms", 2, [], [])
+    held = Row(f"longest event loop stall in a cold replay of {long} turns, ms", "", 50, [])
     for _ in range(setting.rounds):
         for row in (passed, kept):
             row.against.append((await _turn(setting, short, with_history=row is passed))[0])

@@ -18,8 +18,8 @@ CONNECTIONS_EACH = STATEMENTS_EACH = 3
 async def measure(setting: Setting) -> list[Row]:
     count, url = 4 if setting.is_quick else 20, setting.new_database()
     runs = count * SHARE
-    batch = Row(f"largest share per worker: {runs} slow runs, {count} idle workers", "", 2 * SHARE, [])
-    children = Row(f"largest share per worker: {runs} slow children", "", 2 * SHARE, [])
+    batch = Row(f"most runs on one worker: {runs} slow runs, {count} idle workers", "", 2 * SHARE, [])
+    children = Row(f"most runs on one worker: {runs} slow children", "", 2 * SHARE, [])
     connections = Row(f"connections of {count} idle workers", "", count * CONNECTIONS_EACH, [])
     statements = Row(f"statements per second from {count} idle workers", "", count * STATEMENTS_EACH, [])
     async with connect(url, worker=False) as client, workers.started(url, count, WORKFLOWS) as relay:

@@ -19,7 +19,7 @@ async def measure(setting: Setting) -> list[Row]:
         if not is_stopped:
             assert await execution.result == sum(range(children))
         events = (await client._engine.find(execution.id)).event
-    what = f"stops at the journal's limit with {children:,} approved children ({events:,} events stored; one round)"
+    what = f"journal overflows with {children:,} approved children ({events:,} events stored; one round)"
     return [Row(what, "", 0, [int(is_stopped)])]
 
 

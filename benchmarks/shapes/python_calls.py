@@ -33,9 +33,9 @@ async def measure(setting: Setting) -> list[Row]:
     run, further_step, vote, garbage = map(list, zip(*rounds, strict=True))
     return [
         Row("Python calls for a run of one step", "", 310, run),
-        Row("Python calls for a further step", "", 120, further_step),
+        Row("Python calls for each additional step", "", 120, further_step),
         Row("Python calls for a vote on a parked run", "", 745, vote),
-        Row("objects of cyclic garbage that these three leave", "", 0, garbage),
+        Row("objects left in reference cycles by a run, a step and a vote", "", 0, garbage),
     ]
 
 

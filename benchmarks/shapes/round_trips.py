@@ -26,5 +26,5 @@ async def measure(setting: Setting) -> list[Row]:
                     await (await sequence.start(1)).result
                     await asyncio.sleep(PAUSE_S)
                 trips.append((relay.round_trips - before) / RUNS)
-        rows.append(Row(f"a worker's round trips for a run, with {words}", "", 6, trips[1:]))
+        rows.append(Row(f"a worker's round trips per run, with {words}", "", 6, trips[1:]))
     return rows

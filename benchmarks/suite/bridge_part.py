@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 from suite import phases, report, servers
+from suite.figures import Figure
 from suite.part import Plan, Section, in_turn, progress
 from suite.results import Results
 from suite.servers import POSTGRES, REDIS
@@ -35,15 +36,19 @@ def measure(plan: Plan) -> Section:
                     except phases.PhaseFailedError as failure:
                         results.fail(TITLES[name], "bridge", str(failure))
         results.environments["servers"] = stores.versions
-    titles = [TITLES[name] for name in present]
-    rows = [[one.label, *(report.number(results.median(title, one.name)) for title in titles)] for one in FIGURES]
-    rows.append(["drain, as a ratio to Celery", *(report.number(_ratio(results, title)) for title in titles)])
     paragraphs = [
-        report.table(["", *titles], rows),
+        table(results, [TITLES[name] for name in present]),
         *(f"Left out: {TITLES[name]}, because `{server}` is not installed." for name, server in absent.items()),
         *results.remarks(),
     ]
     return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=list(missed(results)))
+
+
+def table(results: Results, titles: list[str]) -> str:
+    """A column for each title. Celery's figure is bold if it beats the bridge on either engine."""
+    rows = [[figure.label, *(_cell(results, figure, title) for title in titles)] for figure in FIGURES]
+    rows.append(["drain, as a ratio to Celery", *(report.number(_ratio(results, title)) for title in titles)])
+    return report.table(["", *titles], rows)
 
 
 def missed(results: Results) -> Iterator[str]:
@@ -51,6 +56,12 @@ def missed(results: Results) -> Iterator[str]:
     for title in TITLES.values():
         if (ratio := _ratio(results, title)) is not None and ratio < DRAIN_TARGET:
             yield f"{title}: drain at least {DRAIN_TARGET} × as fast as {TITLES[CELERY]}, not {report.number(ratio)} ×"
+
+
+def _cell(results: Results, figure: Figure, title: str) -> str:
+    if title == TITLES[CELERY]:
+        return report.cell(results, figure, title, TITLES[ON_SQLITE], TITLES[ON_POSTGRES])
+    return report.number(results.median(title, figure.name))
 
 
 def _ratio(results: Results, title: str) -> float | None:

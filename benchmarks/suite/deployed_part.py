@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from suite import environments, phases, relay, report, servers
+from suite.figures import Figure
 from suite.part import Plan, Section, in_turn, progress
 from suite.results import Results
 
@@ -50,17 +51,19 @@ MEASUREMENTS = {
     "dicts-pydantic": Measurement("tasks.values", "pydantic"),
 }
 NAMES = tuple(MEASUREMENTS)
+ALTERNATIVES = ("far-pgqueuer", "file-huey")
+RATES = ("drain", "rate", "webs")
 ROWS = (
-    Row("2 ms away: enqueue vs. PgQueuer, ms", "enqueue", "far-osp", "far-pgqueuer"),
-    Row("2 ms away: until the task begins vs. PgQueuer, ms", "begin", "far-osp", "far-pgqueuer"),
-    Row("2 ms away: until its result, ms", "result", "far-osp"),
-    Row("2 ms away: drain a backlog vs. PgQueuer, tasks/s", "drain", "far-osp", "far-pgqueuer"),
-    Row("2 ms away: `on_failed` vs. plain tasks, tasks/s", "rate", "on-failed", "plain", least=0.8),
-    Row("2 ms away: `on_complete` vs. plain tasks, tasks/s", "rate", "on-complete", "plain", least=0.8),
-    Row("2 ms away: 70 KB results vs. plain tasks, tasks/s", "rate", "large-result", "plain", least=0.5),
-    Row("2 ms away: token delay in 90 kept chats, s", "delay", "kept-chats", most=0.3),
-    Row("20 ms away: token delay for 200 readers, s", "delay", "readers", most=0.5),
-    Row("20 ms away: tokens that they lose", "lost", "readers", most=0),
+    Row("2 ms round trip: enqueue vs. PgQueuer, ms", "enqueue", "far-osp", "far-pgqueuer"),
+    Row("2 ms round trip: until the task begins vs. PgQueuer, ms", "begin", "far-osp", "far-pgqueuer"),
+    Row("2 ms round trip: until its result, ms", "result", "far-osp"),
+    Row("2 ms round trip: drain a backlog vs. PgQueuer, tasks/s", "drain", "far-osp", "far-pgqueuer"),
+    Row("2 ms round trip: `on_failed` vs. plain tasks, tasks/s", "rate", "on-failed", "plain", least=0.8),
+    Row("2 ms round trip: `on_complete` vs. plain tasks, tasks/s", "rate", "on-complete", "plain", least=0.8),
+    Row("2 ms round trip: 70 KB results vs. plain tasks, tasks/s", "rate", "large-result", "plain", least=0.5),
+    Row("2 ms round trip: token delay in 90 chats with stored streams, s", "delay", "kept-chats", most=0.3),
+    Row("20 ms round trip: token delay for 200 readers, s", "delay", "readers", most=0.5),
+    Row("20 ms round trip: tokens lost by 200 readers", "lost", "readers", most=0),
     Row("SQLite: until the result vs. Huey, ms", "result", "file-osp", "file-huey", most=0.07),
     Row("SQLite: four web processes vs. Huey, tasks/s", "webs", "file-osp", "file-huey", least=1),
     Row("SQLite: processor time for 10 KB of dicts vs. pydantic, ms", "cpu", "dicts-osp", "dicts-pydantic", most=3),
@@ -81,13 +84,22 @@ def measure(plan: Plan) -> Section:
                     except phases.PhaseFailedError as failure:
                         results.fail(name, "deployed", str(failure))
         results.environments["servers"] = stores.versions
-    rows = [[row.what, *map(report.number, _figures(results, row))] for row in ROWS if row.ours in present]
+    rows = [cells(results, row) for row in ROWS if row.ours in present]
     paragraphs = [
         report.table(["What", "Measured", "Baseline", "Ratio"], rows),
         *(f"Left out: {one}, because PostgreSQL is not installed." for one in chosen if one not in present),
         *results.remarks(),
     ]
     return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=list(missed(results)))
+
+
+def cells(results: Results, row: Row) -> list[str]:
+    """A row's medians and their ratio. The baseline is bold if it is an alternative that beats ours."""
+    ours, baseline, ratio = map(report.number, _figures(results, row))
+    if row.baseline in ALTERNATIVES:
+        figure = Figure(row.figure, row.what, "deployed", more_is_better=row.figure in RATES)
+        baseline = report.cell(results, figure, row.baseline, row.ours)
+    return [row.what, ours, baseline, ratio]
 
 
 def missed(results: Results) -> Iterator[str]:

@@ -30,7 +30,7 @@ class Plan(NamedTuple):
 
 
 class Section(NamedTuple):
-    """A part's Markdown, the values of all its rounds, and the table for the README if it has one.
+    """A part's Markdown, and the values of all its rounds.
 
     `missed` has a line for each of the project's targets that was missed. These are printed, not published.
     """
@@ -38,7 +38,6 @@ class Section(NamedTuple):
     text: str
     values: object
     has_failures: bool
-    headline: str | None = None
     missed: Sequence[str] = ()
 
 

@@ -32,10 +32,20 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
-def cell(results: Results, figure: Figure, contender: str, ours: str) -> str:
-    """A contender's median, in bold if it beats that of our setup `ours`."""
-    our, their = results.median(ours, figure.name), results.median(contender, figure.name)
+def bold(text: str) -> str:
+    """The text with strong emphasis."""
+    return f"**{text}**"
+
+
+def cell(results: Results, figure: Figure, contender: str, *ours: str) -> str:
+    """A contender's median, in bold if it beats that of one of our setups `ours`."""
+    their = results.median(contender, figure.name)
+    is_better = any(_beats(their, results.median(setup, figure.name), figure) for setup in ours)
+    return bold(measured(their)) if is_better else measured(their)
+
+
+def _beats(their: float | None, our: float | None, figure: Figure) -> bool:
     if our is None or their is None or figure.more_is_better is None:
-        return measured(their)
+        return False
     more, less = (their, our) if figure.more_is_better else (our, their)
-    return f"**{measured(their)}**" if more > max(less, 0) else measured(their)
+    return more > max(less, 0)

@@ -1,4 +1,4 @@
-"""A sync task from blocking code, beside plain task queues. This is the table of the README."""
+"""A sync task from blocking code, beside plain task queues."""
 
 from __future__ import annotations
 
@@ -57,13 +57,12 @@ def measure(plan: Plan) -> Section:
                     except phases.PhaseFailedError as failure:
                         results.fail(contender.title, "tasks", str(failure))
         results.environments["servers"] = stores.versions
-    headline = _table(results, present)
     paragraphs = [
-        headline,
+        _table(results, present),
         *(f"Left out: {one.title}, because `{one.server}` is not installed." for one in chosen if one not in present),
         *results.remarks(),
     ]
-    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), headline, list(missed(results)))
+    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=list(missed(results)))
 
 
 def missed(results: Results) -> Iterator[str]:

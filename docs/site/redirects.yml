@@ -65,6 +65,10 @@ incoming-webhooks.md#json-and-forms: reference/webhooks.md#json-and-forms
 incoming-webhooks.md#skipped-events: incoming-webhooks.md#find-out-why-a-webhook-was-skipped
 incoming-webhooks.md#the-name-of-the-event: incoming-webhooks.md#filter-by-event-type
 incoming-webhooks.md#what-the-sender-is-told: reference/webhooks.md#responses
+index.md#follow-the-protocol: index.md#the-protocol
+index.md#kill-it: examples.md#kill-a-run-and-continue-it
+index.md#run-a-background-task: tasks.md#run-a-task-in-a-script
+index.md#scale-it: engines.md#use-postgresql-postgres
 lifecycle.md#actions-of-workers-and-timers: lifecycle.md#transitions
 logging.md#failed-runs: reference/logging.md#failed-runs
 logging.md#levels: logging.md#set-log-levels

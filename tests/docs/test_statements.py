@@ -59,14 +59,8 @@ def test_the_design_names_every_table():
     [
         ("docs/reference/security.md", f"| {ServerSettings().streams_per_person} for each person"),
         ("docs/http-api.md", f" {ServerSettings().streams_per_person} open streams"),
-        ("README.md", f"{limits.EVENTS_PER_RUN:,} events, and a value {limits.VALUE_BYTES >> 20} MiB"),
+        ("README.md", f"{limits.EVENTS_PER_RUN:,} events, and a value can be up to {limits.VALUE_BYTES >> 20} MiB"),
     ],
 )
 def test_a_stated_limit_is_the_real_one(path, statement):
     assert statement in text_of(path)
-
-
-def test_the_headline_figures_are_those_of_the_benchmarks():
-    headline = text_of("README.md").partition("<!-- measured: tasks -->")[2].partition("<!-- end")[0]
-    assert "tasks/s" in headline
-    assert headline in text_of("docs/performance.md")
