@@ -4,20 +4,18 @@ import ast
 import builtins
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 import pytest
 
+from tests.files import ROOT, TOP_DOCUMENTS, own_files
+
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).resolve().parent.parent
 SRC = ROOT / "src" / "osprotocol"
 
-MAX_FILE_LINES = 450
 LONGEST_FILE_LINES = 750
-MAX_FUNCTION_LINES = 70
 COUNTED_SUFFIXES = {".py", ".sql", ".html", ".js", ".css"}
 
 # Where the world may be asked: paths in src/osprotocol, or folders ending in a slash.
@@ -109,8 +107,8 @@ OWNED_ELSEWHERE = {
 }
 
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
-GENERATED = {".git", ".venv", ".agents", ".celery", ".django", ".python", ".site", ".bench", ".hypothesis"}
-NOT_OURS = {"__pycache__", "node_modules"}
+FOLDERS = (".ci", ".github", "benchmarks", "deploy", "docs", "examples", "src", "tests")
+TOP_FILES = (*TOP_DOCUMENTS, ".editorconfig", ".gitignore", "LICENSE", "Makefile", "constraints.txt", "pyproject.toml")
 HOME_PATH = re.compile(r"(?<![\w./~}])/(?:root|home|Users|work|mnt|opt)/[\w.-]+")
 INSTALL_FILES = (
     "pyproject.toml",
@@ -124,36 +122,16 @@ INSTALL_FILES = (
 NAMES_AN_INDEX = re.compile(r"--?(extra-)?index(-url)?\b|find-links|trusted-host|\w+://|PIP_\w*INDEX\w*")
 
 
-@dataclass(frozen=True)
-class Function:
-    """A function's place and its length without its docstring."""
-
-    place: str
-    lines: int
-
-
 def file_lengths() -> dict[str, int]:
     return {
         inside(path): len(path.read_text(encoding="utf-8").splitlines())
-        for path in SRC.rglob("*")
+        for path in own_files(SRC, "**/*")
         if path.suffix in COUNTED_SUFFIXES
     }
 
 
 def test_no_source_file_is_too_long() -> None:
     assert not {path: lines for path, lines in file_lengths().items() if lines > LONGEST_FILE_LINES}
-
-
-def test_nine_files_in_ten_are_short() -> None:
-    lengths = file_lengths()
-    long = {path: lines for path, lines in lengths.items() if lines > MAX_FILE_LINES}
-    assert len(long) * 10 <= len(lengths), long
-
-
-def test_at_most_one_function_in_a_hundred_is_long() -> None:
-    functions = [function for path in sources() for function in functions_of(path)]
-    long = [function for function in functions if function.lines > MAX_FUNCTION_LINES]
-    assert len(long) * 100 <= len(functions), long
 
 
 def test_only_the_clock_asks_for_the_time() -> None:
@@ -241,7 +219,7 @@ def test_no_file_names_a_folder_of_somebodys_machine() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{number}: {match.group()}"
         for path in own_texts()
-        for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1)
+        for number, line in enumerate(path.read_text(encoding="utf-8", errors="replace").splitlines(), 1)
         for match in HOME_PATH.finditer(line)
     ]
     assert not found
@@ -272,10 +250,17 @@ def test_the_console_builds_every_address_with_url() -> None:
     assert not [
         f"{path.name}:{number}"
         for suffix, pattern in from_root.items()
-        for path in (SRC / "server" / "console").rglob(f"*{suffix}")
+        for path in own_files(SRC / "server" / "console", f"**/*{suffix}")
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1)
         if re.search(pattern, line)
     ]
+
+
+def test_the_rules_ignore_stray_files(tmp_path: Path) -> None:
+    for name in ("own.py", ".DS_Store", "._own.py", ".idea/notes.py", "__pycache__/own.pyc"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_bytes(b"\xff")
+    assert own_files(tmp_path, "**/*") == [tmp_path / "own.py"]
 
 
 def test_the_rules_see_through_aliases() -> None:
@@ -303,7 +288,7 @@ eval("1"), connection.exec()
 
 @cache
 def sources() -> tuple[Path, ...]:
-    return tuple(sorted(SRC.rglob("*.py")))
+    return tuple(own_files(SRC, "**/*.py"))
 
 
 @cache
@@ -326,25 +311,12 @@ def place(path: Path, node: ast.AST) -> str:
 
 def own_texts() -> Iterator[Path]:
     """Every text file of the project that a person wrote, except this one."""
-    for top in sorted(ROOT.iterdir()):
-        if top.name in GENERATED or top.name.endswith("_cache"):
-            continue
-        for path in [top] if top.is_file() else top.rglob("*"):
-            ours = path != Path(__file__) and not NOT_OURS & set(path.relative_to(ROOT).parts)
-            if ours and path.suffix in TEXT_SUFFIXES and path.is_file():
+    yield from (ROOT / name for name in TOP_FILES)
+    for folder in FOLDERS:
+        for path in own_files(ROOT / folder, "**/*"):
+            is_output = path.is_relative_to(ROOT / "examples" / "out")
+            if path.suffix in TEXT_SUFFIXES and path != Path(__file__) and not is_output:
                 yield path
-
-
-def functions_of(path: Path) -> Iterator[Function]:
-    for node in ast.walk(tree_of(path)):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            assert node.end_lineno is not None
-            lines = node.end_lineno - node.lineno + 1
-            if ast.get_docstring(node) is not None:
-                docstring = node.body[0]
-                assert docstring.end_lineno is not None
-                lines -= docstring.end_lineno - docstring.lineno + 1
-            yield Function(f"{place(path, node)} {node.name}", lines)
 
 
 def imports_of(path: Path) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,6 @@
 """Every block of the documents that can run does run, and prints what the documents say.
 
-The marks are HTML comments on the line above a block; CONTRIBUTING.md explains them.
+The marks are HTML comments on the line above a block; README.md in this folder explains them.
 """
 
 import os
@@ -14,11 +14,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.files import documents
 from tests.patience import PATIENCE_S
 
 ROOT = Path(__file__).resolve().parents[2]
 CELL_RUNNER = Path(__file__).with_name("run_cell.py")
-DOCUMENTS = [*sorted(ROOT.glob("[A-Z]*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
+DOCUMENTS = documents()
 FENCE = re.compile(
     r"(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$", re.MULTILINE | re.DOTALL
 )

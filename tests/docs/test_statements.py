@@ -10,6 +10,7 @@ from osprotocol import __version__
 from osprotocol._foundation import limits
 from osprotocol.server.http.middleware import LARGE_BODY_BYTES
 from osprotocol.server.settings import ServerSettings
+from tests.files import TOP_DOCUMENTS, own_files
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -24,8 +25,8 @@ PROJECT = tomllib.loads(text_of("pyproject.toml"))["project"]
 @pytest.mark.slow
 def test_nothing_installs_by_the_unpublished_name():
     by_name = re.compile(r"""(pip|pipx|uv) (install|add)( -\S+)* ['"]?osprotocol(?![-\[])|osprotocol\[[^]]*](?! @)""")
-    patterns = ("*.md", "docs/**/*.md", "examples/*.py", "benchmarks/*.py", "src/**/*.py", "src/**/*.html")
-    assert [path for pattern in patterns for path in ROOT.glob(pattern) if by_name.search(text_of(path))] == []
+    patterns = (*TOP_DOCUMENTS, "docs/**/*.md", "examples/*.py", "benchmarks/*.py", "src/**/*.py", "src/**/*.html")
+    assert [path for pattern in patterns for path in own_files(ROOT, pattern) if by_name.search(text_of(path))] == []
 
 
 def test_the_installation_page_names_every_extra():
@@ -42,13 +43,13 @@ def test_the_proxy_lets_the_largest_request_through():
 
 
 def test_the_configuration_has_every_variable():
-    source = "".join(text_of(path) for path in ROOT.glob("src/osprotocol/**/*.py"))
+    source = "".join(text_of(path) for path in own_files(ROOT, "src/osprotocol/**/*.py"))
     variables = set(re.findall(r'"(OSP_[A-Z_]*[A-Z])"', source)) - {"OSP_THREADS"}  # a Django setting
     assert [one for one in sorted(variables) if f"`{one}`" not in text_of("docs/configuration.md")] == []
 
 
 def test_the_design_names_every_table():
-    schema = "".join(text_of(path) for path in ROOT.glob("src/osprotocol/_sqlite/sql/[rb]*.sql"))
+    schema = "".join(text_of(path) for path in own_files(ROOT, "src/osprotocol/_sqlite/sql/[rb]*.sql"))
     assert [
         one for one in re.findall(r"CREATE TABLE (\w+)", schema) if f"`{one}`" not in text_of("docs/design.md")
     ] == []

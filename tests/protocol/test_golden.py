@@ -17,6 +17,7 @@ from osprotocol.protocol._options import Options
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
+from tests.files import own_files
 from tests.protocol.shapes import SHAPES
 
 T = TypeVar("T")
@@ -74,7 +75,7 @@ def test_a_shape_has_its_golden_form(name: str) -> None:
 
 def test_no_golden_file_is_left_over() -> None:
     """Each file belongs to a shape."""
-    assert {path.stem for path in GOLDEN.iterdir()} == set(SHAPES)
+    assert {path.stem for path in own_files(GOLDEN, "*.json")} == set(SHAPES)
 
 
 def test_every_wire_class_has_a_golden_file() -> None:
