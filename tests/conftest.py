@@ -7,11 +7,9 @@ import logging
 import os
 import signal
 import socket
-import subprocess
 import time
 from collections.abc import Generator, Iterator
 from functools import cache
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -21,25 +19,15 @@ from hypothesis import HealthCheck, settings
 from osprotocol._engine.worker import watchdog
 from osprotocol.server.auth import passwords
 from tests.faults import Faults
+from tests.gate.rotation import current_slice
 from tests.patience import TEST_LIMIT_S
+
+pytest_plugins = ["tests.gate.plugin"]
 
 pytest.register_assert_rewrite("tests.conformance.scenarios")  # no test modules, but their asserts tell as much
 
 # A shell that starts us in the background has Ctrl-C ignored, which every process that we start would inherit.
 signal.signal(signal.SIGINT, signal.default_int_handler)
-
-TESTS = Path(__file__).parent
-MARK_BY_FOLDER = {
-    TESTS / "browser": "slow",
-    TESTS / "deploy": "slow",
-    TESTS / "examples": "slow",
-    TESTS / "lab": "slow",
-    TESTS / "typing": "slow",
-    TESTS / "postgres": "postgres",
-}
-
-QUICK_STRIDE = 7
-"""A prime, so that the sample of a product of short parameter lists varies in each of them."""
 
 BUDGET_VARIABLE = "OSP_TEST_BUDGET_S"
 BUDGET_S = float(os.environ.get(BUDGET_VARIABLE, "20"))
@@ -47,12 +35,12 @@ BUDGET_S = float(os.environ.get(BUDGET_VARIABLE, "20"))
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """The order of the tests comes from the commit, unless `--randomly-seed` is given.
+    """The order of the tests comes from the slice's number, unless `--randomly-seed` is given.
 
     Property tests try the same examples each time, unless they are given a budget or `--hypothesis-seed`.
     """
     if config.getoption("randomly_seed", None) == "default":
-        config.option.randomly_seed = int(subprocess.check_output(["sh", TESTS / "seed.sh"]))
+        config.option.randomly_seed = current_slice().number
     shared = settings(deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow])
     settings.register_profile("short", shared, derandomize=config.getoption("hypothesis_seed") is None)
     settings.register_profile("long", shared, derandomize=False, max_examples=5_000, stateful_step_count=100)
@@ -79,34 +67,6 @@ def pytest_collection() -> Generator[None, object, object]:
 def pytest_sessionfinish() -> None:
     """Lets pytest's last garbage collection find every unclosed resource."""
     gc.unfreeze()
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Does not import a folder or module whose mark is ruled out by a plain `-m "not a and not b"`."""
-    mark, expression = MARK_BY_FOLDER.get(collection_path), config.getoption("markexpr")
-    if collection_path.match("test_*.py") and b"\npytestmark = pytest.mark.slow\n" in collection_path.read_bytes():
-        mark = "slow"
-    if mark is None or " or " in expression or "(" in expression:
-        return None
-    return True if f"not {mark}" in expression.split(" and ") else None
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_pycollect_makeitem(obj: object) -> Generator[None, object, object]:
-    """Of an async test's parameter sets, only a sample is quick, since nearly each one creates a database."""
-    items = yield
-    if inspect.iscoroutinefunction(obj) and isinstance(items, list):
-        for index, item in enumerate([one for one in items if not one.get_closest_marker("slow")]):
-            if index % QUICK_STRIDE:
-                item.add_marker("slow")
-    return items
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    """Gives each test the mark of its folder."""
-    for folder in item.listchain():
-        if mark := MARK_BY_FOLDER.get(folder.path):
-            item.add_marker(mark)
 
 
 @pytest.hookimpl(wrapper=True)

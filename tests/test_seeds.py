@@ -1,14 +1,14 @@
-"""The hash seed and the order of the tests come from the commit, unless they are given."""
+"""The hash seed and the order of the tests come from the slice's number, unless they are given."""
 
 import os
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[1]
+from tests.files import ROOT
+from tests.gate.rotation import FILE, current_slice
 
 pytestmark = pytest.mark.slow
 
@@ -20,13 +20,12 @@ def output_of(*command, folder=ROOT, **variables):
 
 @pytest.fixture
 def archive(tmp_path):
-    """The Makefile without a commit, and a pytest that only prints its hash seed."""
-    (tmp_path / "tests").mkdir()
-    for name in ("Makefile", "tests/seed.sh"):
-        shutil.copy(ROOT / name, tmp_path / name)
+    """The Makefile without git, and a pytest that only prints its hash seed."""
+    shutil.copy(ROOT / "Makefile", tmp_path)
+    (tmp_path / FILE).parent.mkdir(parents=True)
+    (tmp_path / FILE).write_text('number = 42\nsince = "a2245f52"\n')
     (tmp_path / "pytest").write_text("#!/bin/sh\necho $PYTHONHASHSEED\n")
     (tmp_path / "pytest").chmod(0o755)
-    output_of("git", "init", "-q", folder=tmp_path)
     return tmp_path
 
 
@@ -35,14 +34,8 @@ def hash_seed_of(target, folder, **variables):
 
 
 @pytest.mark.parametrize("target", ["test", "test-slow"])
-def test_the_hash_seed_comes_from_the_commit(archive, target):
-    author = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
-    output_of("git", *author, "commit", "--allow-empty", "-m", "Begin", folder=archive)
-    assert hash_seed_of(target, archive) == int(output_of("git", "rev-parse", "HEAD", folder=archive)[:8], 16)
-
-
-def test_without_a_commit_the_hash_seed_is_fixed(archive):
-    assert hash_seed_of("test", archive) == 1
+def test_the_hash_seed_is_the_number_of_the_slice(archive, target):
+    assert hash_seed_of(target, archive) == 42
 
 
 def test_a_given_hash_seed_is_kept(archive):
@@ -50,11 +43,11 @@ def test_a_given_hash_seed_is_kept(archive):
 
 
 def header(*options, **variables):
-    return output_of(sys.executable, "-m", "pytest", "--co", "-m", "slow", __file__, *options, **variables)
+    return output_of(sys.executable, "-m", "pytest", "--co", __file__, *options, **variables)
 
 
-def test_the_order_comes_from_the_commit():
-    assert f"--randomly-seed={output_of('sh', 'tests/seed.sh')}\n" in header()
+def test_the_order_comes_from_the_slice():
+    assert f"--randomly-seed={current_slice().number}\n" in header()
 
 
 def test_given_seeds_are_printed():

@@ -1,4 +1,4 @@
-"""A test of an agent framework is there if the framework is installed, or if it has to be."""
+"""The tests of agents are skipped, with the reason, where their frameworks are not installed."""
 
 import os
 from importlib.util import find_spec
@@ -7,21 +7,21 @@ import pytest
 
 pytest.register_assert_rewrite("tests.agents.suite.runner")
 
-_FRAMEWORKS = {
-    "test_claude*.py": "claude_agent_sdk",
-    "test_costs*.py": "genai_prices",
-    "test_decisions*.py": "deepagents",
-    "test_langchain*.py": "deepagents",
-    "test_langgraph*.py": "deepagents",
-    "test_openai*.py": "agents",
-    "test_pydantic_ai*.py": "pydantic_ai",
-    "test_recorded_runs.py": "deepagents",
-    "test_research*.py": "pydantic_ai",
-    "test_stopping.py": "deepagents",
-    "test_suite.py": "deepagents",
-    "test_surface.py": "deepagents",
-}
+_FRAMEWORKS = ("agents", "claude_agent_sdk", "deepagents", "pydantic_ai")
 _ARE_REQUIRED = os.environ.get("OSP_REQUIRE_AGENTS") == "1"
-collect_ignore_glob = [
-    files for files, module in _FRAMEWORKS.items() if not _ARE_REQUIRED and find_spec(module) is None
-]
+
+
+def skip_without_frameworks():
+    missing = [module for module in _FRAMEWORKS if find_spec(module) is None]
+    if missing and not _ARE_REQUIRED:
+        pytest.skip(f"agent frameworks are missing ({', '.join(missing)}); `make setup-agents` installs them")
+
+
+class _Module(pytest.Module):
+    def collect(self):
+        skip_without_frameworks()
+        return super().collect()
+
+
+def pytest_pycollect_makemodule(module_path, parent):
+    return _Module.from_parent(parent, path=module_path)

@@ -44,6 +44,10 @@ async def provider(back: str) -> AsyncIterator[str]:
 
 
 @pytest.mark.provider
+@pytest.mark.skipif(
+    not (FOLDER / "node_modules" / "oidc-provider").exists(),
+    reason="the identity provider is missing; `make test-sign-in` installs it",
+)
 async def test_somebody_signs_in_at_a_provider(desk: Desk) -> None:
     """From the page that was asked for to that page, with roles and groups; then out, and in again."""
     desk.watch.allow("404")  # the provider has no icon

@@ -1,7 +1,6 @@
 """The read model on PostgreSQL."""
 
 import json
-import os
 
 import psycopg
 import pytest
@@ -12,9 +11,6 @@ from tests.postgres.harness import connect_shared, new_schema
 from tests.server.incidents import FACTS, check_pages_do_not_read_history
 from tests.server.security.world import world
 from tests.services.incidents import facts
-
-IS_LONG = "OSP_TEST_BUDGET_S" in os.environ
-"""Only in `make test-long`: the PostgreSQL set includes its long tests."""
 
 
 @pytest.mark.parametrize("fact", FACTS)
@@ -34,7 +30,7 @@ def rows_read(plan):
     return own * ("Relation Name" in plan or "Index Name" in plan) + sum(map(rows_read, plan.get("Plans", ())))
 
 
-@pytest.mark.parametrize("runs", [pytest.param(100_000, marks=pytest.mark.long) if IS_LONG else 1_000])
+@pytest.mark.parametrize("runs", [1_000, pytest.param(100_000, marks=pytest.mark.long)])
 async def test_pages_do_not_read_history(server, monkeypatch, runs):
     """Counted in rows of tables and indexes."""
     reads, schema, query = [], new_schema(), PostgresReader._query

@@ -1,4 +1,4 @@
-"""`make test-agents`: the official suites and clients of the protocols for agents, against a server of ours.
+"""`make test-agent-protocols`: the official suites and clients of the protocols for agents, against a server of ours.
 
 The programs come from the npm registry, in the versions of `PACKAGES`, and stay in `.agents`. The A2A kit is on GitHub
 only: it runs if `A2A_TCK` names a checkout of github.com/a2aproject/a2a-tck, branch 1.0-dev, with its own `.venv`.
