@@ -70,7 +70,7 @@ class Harness:
         share: how many of them one process does; 0 for all.
         beside: it waits more than it works, so it has a lane of its own beside the others.
         alone: it has limits on elapsed time, so nothing else runs meanwhile.
-        small: how many cases `make test-all` does.
+        small: how many cases `make test-slow` does.
         quotas: how often each mark has to be reached in `make lab`; each has to be reached in the small share at least
             once if `small_marks` names it.
         small_marks: marks that the small share reaches for certain.
@@ -155,15 +155,21 @@ def work(
     return Share(harness.name, first, done, time.monotonic() - began, tally, failures)
 
 
-def check_small(harness: Harness, first: int = 0) -> None:
-    """The share of a harness that `make test-all` does.
+def check_cases(harness: Harness, numbers: range) -> Tally:
+    """Assert that these cases hold, and return what they reached."""
+    share = work(harness, numbers.start, len(numbers))
+    assert not share.failures, "\n".join(f"{one.what}\nreplay: {one.replay}" for one in share.failures)
+    return share.tally
+
+
+def check_small(harness: Harness) -> None:
+    """The share of a harness that `make test-slow` does.
 
     Raises:
         AssertionError: a case did not hold, or something that the share reaches for certain was not reached.
     """
-    share = work(harness, first, harness.small)
-    assert not share.failures, "\n".join(f"{one.what}\nreplay: {one.replay}" for one in share.failures)
-    missed = [mark for mark in harness.small_marks if not share.tally.marks[mark]]
+    tally = check_cases(harness, range(harness.small))
+    missed = [mark for mark in harness.small_marks if not tally.marks[mark]]
     assert not missed, f"never reached: {missed}"
 
 

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import ast
-import importlib
 import re
 from collections import Counter
 from dataclasses import replace
 
 import pytest
 
-from tests.conformance.scenarios import SCENARIOS
 from tests.lab import mutants
+from tests.lab.__main__ import load
 from tests.lab.bugs import BUGS, Bug, Cases, Node
 from tests.lab.harness import Harness, Tally, Violation, work
+from tests.lab.test_small_shares import pinned_beyond_the_share
 
 _EVERY_BUG = pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
-_ARGUMENTS = {f"{one.name}-{way}" for one in SCENARIOS for way in ("lingering", "parking")}
 
 
 @_EVERY_BUG
@@ -28,19 +26,12 @@ def test_a_bug_can_be_put_in(bug: Bug) -> None:
     compile(broken, str(path), "exec")
 
 
-@_EVERY_BUG
-def test_what_catches_a_bug_is_there(bug: Bug) -> None:
-    named = bug.caught_by
-    if isinstance(named, Cases):
-        harness: Harness = importlib.import_module(f"tests.lab.{named.harness}").HARNESS
-        assert (harness.name, named.count > 0) == (named.harness, True)
-        return
-    path, _, function = named.node.partition("::")
-    name, _, arguments = function.partition("[")
-    tree = ast.parse((mutants.ROOT / path).read_text(encoding="utf-8"))
-    functions = {one.name for one in tree.body if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)}
-    assert name in functions
-    assert not arguments or arguments.removesuffix("]") in _ARGUMENTS
+@pytest.mark.parametrize("named", [named for named in mutants.NAMED if isinstance(named, Cases)], ids=str)
+def test_the_suite_runs_each_case_that_catches_a_bug(named: Cases) -> None:
+    """tests/gate/test_suite.py checks that every slice has these shares, and the tests that other bugs name."""
+    harness = load(named.harness)
+    in_the_suite = set(range(harness.small)).union(*pinned_beyond_the_share(harness))
+    assert set() < set(range(named.first, named.first + named.count)) <= in_the_suite
 
 
 @_EVERY_BUG

@@ -1,21 +1,66 @@
-"""The small share of every harness: its first cases hold, and reach what they have to reach."""
+"""What the suite runs of each harness: its first cases, those that mutants name, and others in each slice."""
 
 import re
 
 import pytest
 
 from osprotocol.workflow import known_workflows
+from tests.gate.rotation import SLICES, current_slice
 from tests.lab.__main__ import NAMES, load
-from tests.lab.harness import check_small
+from tests.lab.bugs import BUGS, Cases
+from tests.lab.harness import check_cases, check_small
 from tests.lab.soak import SECONDS
 
+SEEDED = (
+    "bit_rot", "deliveries", "deploys", "histories", "oracle", "permutations", "power_loss", "real_histories",
+    "simulation", "votes",
+)  # fmt: skip
+"""Harnesses that draw their cases at random, and whose later cases are no larger than the first."""
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
-def test_a_small_share_of_a_harness_holds(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+
+@pytest.fixture(autouse=True)
+def _small(monkeypatch):
     monkeypatch.setenv(SECONDS, "3")  # a soak of an hour is `make lab`'s
     # A worker looks for the runs of every workflow that it has, and other tests have left hundreds.
     for known in list(known_workflows().values()):
         if re.search(r"\.(test_|conformance\.)", known.function.__module__):
             monkeypatch.delitem(known_workflows(), known.name)
-    check_small(load(name))
+
+
+def pinned_beyond_the_share(harness):
+    """The ranges of cases that mutants name, and that the small share lacks."""
+    named = {bug.caught_by for bug in BUGS if isinstance(bug.caught_by, Cases)}
+    own = sorted((cases.first, cases.count) for cases in named if cases.harness == harness.name)
+    ranges = [range(max(first, harness.small), first + count) for first, count in own]
+    return [numbers for numbers in ranges if numbers]
+
+
+def cases_of_slice(harness, number):
+    """Slice by slice, shares of the small size go through the remaining cases of `make lab`."""
+    starts = range(harness.small, harness.full - harness.small + 1, harness.small)
+    first = starts[number % len(starts)]
+    return range(first, first + harness.small)
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_small_share_of_a_harness_holds(name):
+    harness = load(name)
+    check_small(harness)
+    for numbers in pinned_beyond_the_share(harness):
+        check_cases(harness, numbers)
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.postgres if name == "oracle" else ()) for name in SEEDED]
+)
+def test_the_cases_of_this_slice_hold(name):
+    """Some cases of the oracle run on PostgreSQL."""
+    harness = load(name)
+    check_cases(harness, cases_of_slice(harness, current_slice().number))
+
+
+@pytest.mark.parametrize("name", SEEDED)
+def test_each_slice_has_new_cases(name):
+    harness = load(name)
+    shares = [range(harness.small), *(cases_of_slice(harness, number) for number in range(SLICES))]
+    assert len(set().union(*shares)) == len(shares) * harness.small
