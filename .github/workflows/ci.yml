@@ -1,47 +1,69 @@
-# Each job is a make target that runs on your machine too. `.ci/run` also has the slow tests, which need system packages.
+# Each job is a make target that runs on your machine too.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 env:
   TZ: America/St_Johns # in UTC, code that confuses local time with UTC passes
 
 jobs:
-  make:
-    name: ${{ matrix.targets }} (${{ matrix.python }}, ${{ matrix.os }})
-    runs-on: ${{ matrix.os }}
-    timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - { os: ubuntu-latest, python: "3.11", targets: check test test-counts }
-          - { os: ubuntu-latest, python: "3.14", targets: test test-django-newest }
-          - { os: ubuntu-latest, python: "3.11", targets: test-slow }
-          - { os: ubuntu-latest, python: "3.11", targets: test-postgres }
-          - { os: ubuntu-latest, python: "3.11", targets: test-agents }
-          - { os: ubuntu-latest, python: "3.11", targets: test-wheel site }
-          - { os: macos-latest, python: "3.14", targets: test }
+  suite:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    env:
+      OSP_REQUIRE_BROWSER: "1"
+      OSP_REQUIRE_DEPLOY: "1"
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # some tests run earlier releases
+          fetch-depth: 0 # some tests run earlier releases, and the gate looks for changed files
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version: | # the last is the default
+            3.14
+            3.11
           cache: pip
           cache-dependency-path: constraints.txt
-      - if: matrix.targets == 'test-postgres' || matrix.targets == 'test-slow'
-        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends pgbouncer redis-server
-      - run: make ${{ matrix.targets }}
+      - name: Install the programs that tests need
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y --no-install-recommends nginx pgbouncer prometheus redis-server
+          go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+          echo "$(go env GOPATH)/bin" >>"$GITHUB_PATH"
+      - if: github.event_name == 'push' || github.event_name == 'pull_request'
+        run: make gate
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: make test-full
+
+  newest-python:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, macos-latest]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+          cache: pip
+          cache-dependency-path: constraints.txt
+      - run: make test
