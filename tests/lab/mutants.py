@@ -1,7 +1,8 @@
 """Bugs are put into a copy of the code, one at a time, and the test that is named for each has to fail.
 
 It is the proof that the rest of the lab sees anything. The tests run in the checkout, on the copy. A bug counts as
-caught when its test ran, failed, and says what was expected of it; a test that cannot be collected catches nothing.
+caught when its test ran, failed, and says what was expected of it. A test that is skipped, or cannot be collected or
+set up, is an error: some need PostgreSQL, redis-server or the agent frameworks.
 
 Cases: one for each bug, then a control run of each named test, which has to pass on the unchanged copy.
 """
@@ -32,6 +33,10 @@ NAMED: tuple[Cases | Node, ...] = tuple(dict.fromkeys(bug.caught_by for bug in B
 _LIMIT_S = 600.0
 """Long enough for a control run, which does all of its cases, on a busy machine."""
 _EXPECTED_HANG_S = 120.0
+_CELERY_TIMEOUT_S = 40
+"""How long Celery's tests wait for a result, which never comes if a bug has lost the task."""
+_TRAVERSABLE = 0o711
+"""Under root, PostgreSQL runs as another user, who has to reach its folder inside ours."""
 _TOLD = 1_500
 _START = """
 import os, runpy, sys
@@ -61,12 +66,17 @@ class Outcome:
     hung: bool = False
 
 
+class NotRunError(Exception):
+    """A named test gave no verdict on the code. The text says why."""
+
+
 class Copy:
     """The package in a folder of its own, into which one bug at a time is put."""
 
     def __init__(self) -> None:
         shared = Path("/dev/shm")
         self._folder = Path(tempfile.mkdtemp(prefix="osp-lab-", dir=shared if shared.is_dir() else None))
+        self._folder.chmod(_TRAVERSABLE)
         self.source = self._folder / "src"
         shutil.copytree(SOURCE, self.source, ignore=shutil.ignore_patterns("__pycache__"))
 
@@ -90,6 +100,7 @@ class Copy:
         limit_s = _EXPECTED_HANG_S if bug and bug.hangs else _LIMIT_S
         until = [f"--until={bug.says}"] if bug and isinstance(test, Cases) else []
         with tempfile.TemporaryDirectory(dir=self._folder) as folder:
+            Path(folder).chmod(_TRAVERSABLE)
             out, said = Path(folder) / "result", Path(folder) / "said"
             command = [sys.executable, "-c", _START, str(self.source), *test.command(out), *until]
             with said.open("wb") as stream:
@@ -112,6 +123,9 @@ class Copy:
 
     def _environment(self, folder: Path) -> dict[str, str]:
         kept = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST_", "OSP_"))}
+        if binaries := os.environ.get("OSP_POSTGRES_BIN"):
+            kept["OSP_POSTGRES_BIN"] = binaries
+        kept.setdefault("SCENARIO_PATIENCE_S", str(_CELERY_TIMEOUT_S))
         paths = [str(self.source), *filter(None, [kept.get("PYTHONPATH")])]
         own = {
             "PYTHONPATH": os.pathsep.join(paths),
@@ -140,6 +154,8 @@ def with_bug(text: str, bug: Bug) -> str:
 def _outcome(test: Cases | Node, code: int, out: Path, told: str) -> Outcome:
     try:
         ran, failures = _of_cases(out) if isinstance(test, Cases) else _of_tests(out)
+    except NotRunError as error:
+        return Outcome(0, [], f"{error}\n{told}")
     except (OSError, ValueError, ElementTree.ParseError):
         return Outcome(0, [], f"it ended with {code} and left no result:\n{told}")
     if code != bool(failures):
@@ -154,11 +170,15 @@ def _of_cases(out: Path) -> tuple[int, list[str]]:
 
 def _of_tests(out: Path) -> tuple[int, list[str]]:
     cases = list(ElementTree.parse(out).getroot().iter("testcase"))
-    if not cases or any(case.find("error") is not None for case in cases):
-        raise ValueError("something could not be collected or prepared")
+    if not cases:
+        raise NotRunError("it was not collected")
+    for case in cases:
+        if (error := case.find("error")) is not None:
+            raise NotRunError(f"it could not be collected, set up or torn down: {error.get('message')}")
+        if (skip := case.find("skipped")) is not None:
+            raise NotRunError(f"it was skipped: {skip.get('message')}")
     failed = [found for case in cases if (found := case.find("failure")) is not None]
-    ran = sum(case.find("skipped") is None for case in cases)
-    return ran, [f"{found.get('message')}\n{found.text}" for found in failed]
+    return len(cases), [f"{found.get('message')}\n{found.text}" for found in failed]
 
 
 _copies: list[Copy] = []

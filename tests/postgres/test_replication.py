@@ -131,6 +131,19 @@ async def test_a_repeated_call_waits_for_the_first_one(pair: Pair, call: str) ->
         await repeating
 
 
+async def test_a_repeated_start_waits_on_its_own_connection(pair: Pair) -> None:
+    """`Pair.held` accepts the wait of any connection, also one that works in the background."""
+    async with clients(pair) as (client, hasty):
+        await client.start(ship)
+        [writer] = writer_of(engine_of(client).store).rows("SELECT pg_backend_pid()", ())
+        with pair.frozen_standby():
+            first = await hasty.start(ship.with_options(key="order"))
+            repeating = asyncio.ensure_future(client.start(ship.with_options(key="order")))
+            await until(lambda: repeating.done() or writer in pair.of_waiting("pid"))
+            assert not repeating.done(), repeating
+        assert (await repeating).id == first.id
+
+
 async def test_a_repeated_vote_waits_for_the_first_one(pair: Pair) -> None:
     async with clients(pair, worker=True) as (client, hasty):
         execution = await hasty.start(ask)

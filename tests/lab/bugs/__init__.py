@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from tests.lab.bugs.automating import BUGS as _AUTOMATING
 from tests.lab.bugs.crossings import BUGS as _CROSSINGS
+from tests.lab.bugs.integrations import BUGS as _INTEGRATIONS
 from tests.lab.bugs.results import BUGS as _RESULTS
 from tests.lab.bugs.rules import BUGS as _RULES
 from tests.lab.bugs.running import BUGS as _RUNNING
@@ -11,6 +12,6 @@ from tests.lab.bugs.serving import BUGS as _SERVING
 from tests.lab.bugs.shape import Bug, Cases, Node
 from tests.lab.bugs.storing import BUGS as _STORING
 
-BUGS: tuple[Bug, ...] = (*_RULES, *_RUNNING, *_STORING, *_SERVING, *_AUTOMATING, *_RESULTS, *_CROSSINGS)
+BUGS: tuple[Bug, ...] = (*_RULES, *_RUNNING, *_STORING, *_SERVING, *_AUTOMATING, *_RESULTS, *_CROSSINGS, *_INTEGRATIONS)
 
 __all__ = ["BUGS", "Bug", "Cases", "Node"]
