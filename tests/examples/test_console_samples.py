@@ -16,8 +16,11 @@ import pytest
 from osprotocol import connect
 from osprotocol.protocol.snapshot import RunSnapshot
 from tests.patience import PATIENCE_S
+from tests.releases.catalog import is_in_history
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "console_samples.py"
+
+needs_commits = pytest.mark.skipif(not is_in_history("HEAD~20"), reason="some samples need the git history")
 
 
 def make(folder: Path, example: Path = EXAMPLE, **environment: str) -> "subprocess.CompletedProcess[str]":
@@ -76,6 +79,7 @@ def test_making_the_samples_prints_no_error(first_call):
     assert first_call[1].stderr == ""
 
 
+@needs_commits
 def test_every_kind_of_state_has_a_sample(samples: Path) -> None:
     """A visitor sees runs that wait for approval, for input and for a resume, and runs that ended in each way."""
     runs = runs_in(samples)
@@ -128,6 +132,7 @@ async def test_people_took_minutes_or_hours_to_answer(samples: Path) -> None:
     assert timedelta(minutes=5) < min(waits) < max(waits) < timedelta(hours=3)
 
 
+@needs_commits
 async def test_one_visitor_can_complete_every_run_with_an_open_request(served: Path) -> None:
     details = {"title": "Concepts", "summary": "Steps and replay.", "publish_on": "2030-01-01", "audience": "staff"}
     details |= {"channels": ["website"], "comments": False, "contact": "ada@example.org"}
@@ -160,6 +165,7 @@ async def test_an_old_week_stays_while_a_worker_is_using_it(stale: Path) -> None
 
 
 @pytest.mark.parametrize("interruption", [signal.SIGINT, signal.SIGKILL])
+@needs_commits
 def test_an_interrupted_start_is_followed_by_a_whole_week(interruption: int, tmp_path: Path) -> None:
     interrupted_at_a_receipt = f"""
 import os, signal, sys, console_samples
