@@ -55,7 +55,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Many runs of {{ $labels.workflow }} wait behind a limit. Check the runs that hold its slots.
+          summary: Many runs of {{ $labels.workflow }} are waiting behind a limit. Check the runs that hold its slots.
 
       - alert: OspRunsRetrying
         expr: >-
