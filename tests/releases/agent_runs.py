@@ -14,13 +14,23 @@ from tests.agents.suite.scripts import Answer, Failure, Prompt, call
 from tests.releases import databases
 from tests.releases.catalog import RECORDED, RELEASES
 
-_MODULES = ("scenario", "bank", "fourth_release.clerks")
+_MODULES = (
+    "scenario",
+    "bank",
+    "fourth_release.clerks",
+    "fourth_release.stops",
+    "fifth_release.refunds",
+    "fifth_release.graphs",
+    "fifth_release.sessions",
+)
 _DUMP = Path("agents", "sqlite.sql")
 DUMP_BY_RELEASE = {release: RECORDED / release / _DUMP for release in RELEASES[RELEASES.index("762eaf45") + 1 :]}
 
 
 def _scenario_of(prompt: Prompt) -> str:
-    return re.search(r"^[a-z-]+: (waiting|failed|in flight)[a-z ]*", "\n".join(prompt.users), re.MULTILINE)[0]
+    return re.search(r"^[a-z-]+: (waiting|failed|in flight|cancelling)[a-z ]*", "\n".join(prompt.users), re.MULTILINE)[
+        0
+    ]
 
 
 def _answer(prompt: Prompt, is_recording: bool) -> Answer:

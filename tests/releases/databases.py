@@ -115,25 +115,31 @@ def record(checkout: Path, folder: Path) -> None:
     golden.record(checkout, folder)
 
 
-def _record_postgres(scratch: Path, inherited: dict[str, Path], own: Path) -> None:
-    from tests.postgres.server import Server, find_binaries
+@contextlib.contextmanager
+def empty_postgres() -> Iterator[str]:
+    """The URL of a schema for `dump_postgres`, on a server of its own."""
+    from tests.postgres.server import Server
+
+    with Server(_postgres_binaries()) as server:
+        yield f"{server.url}?schema={_SCHEMA}"
+
+
+def _postgres_binaries() -> Path:
+    from tests.postgres.server import find_binaries
 
     binaries = find_binaries()
     if binaries is None:
         raise RuntimeError("recording a release needs PostgreSQL; install it, or set OSP_POSTGRES_BIN")
+    return binaries
 
-    def dump_schema(url: str) -> str:
-        command = [binaries / "pg_dump", "--no-owner", "--rows-per-insert=1000", "-n", _SCHEMA, url.partition("?")[0]]
-        lines = subprocess.run(command, stdout=subprocess.PIPE, encoding="utf-8", check=True).stdout.split("\n")
-        unportable = ("--", "\\restrict", "\\unrestrict", "SET transaction_timeout")
-        return "".join(f"{line}\n" for line in lines if line and not line.startswith(unportable))
 
-    with Server(binaries) as server:
-        _record_own(scratch, f"{server.url}?schema={_SCHEMA}", dump_schema, own)
+def _record_postgres(scratch: Path, inherited: dict[str, Path], own: Path) -> None:
+    with empty_postgres() as url:
+        _record_own(scratch, url, dump_postgres, own)
     for one, dump in inherited.items():
-        with Server(binaries) as server:
-            osp(scratch, "move", f"{one}.db", f"{server.url}?schema={_SCHEMA}")
-            write(own.with_name(f"postgres-{one}.sql"), dump_schema(server.url), manifest_of(dump))
+        with empty_postgres() as url:
+            osp(scratch, "move", f"{one}.db", url)
+            write(own.with_name(f"postgres-{one}.sql"), dump_postgres(url), manifest_of(dump))
 
 
 def _record_own(scratch: Path, url: str, dump_of, dump: Path) -> None:
@@ -168,6 +174,14 @@ def dump_sqlite(path: str) -> str:
             for row in connection.execute(f"SELECT * FROM {name}") if kind == "table" else ():
                 lines.append(f"INSERT INTO {name} VALUES ({','.join(map(apsw.format_sql_value, row))});")
     return "\n".join(lines) + "\n"
+
+
+def dump_postgres(url: str) -> str:
+    options = ["--no-owner", "--rows-per-insert=1000", "-n", _SCHEMA]
+    command = [_postgres_binaries() / "pg_dump", *options, url.partition("?")[0]]
+    lines = subprocess.run(command, stdout=subprocess.PIPE, encoding="utf-8", check=True).stdout.split("\n")
+    unportable = ("--", "\\restrict", "\\unrestrict", "SET transaction_timeout")
+    return "".join(f"{line}\n" for line in lines if line and not line.startswith(unportable))
 
 
 def osp(checkout: Path, *arguments: str, folder: Path | None = None) -> str:

@@ -9,7 +9,7 @@ import pytest
 from osprotocol import Context, Workflow, connect
 from osprotocol.errors import AlreadyRetriedError, CallError, InvalidNameError, NotAnApproverError
 from tests.patience import PATIENCE_S
-from tests.releases import agent_runs, databases, migrations
+from tests.releases import agent_runs, celery_runs, databases, migrations
 from tests.releases.catalog import RECORDED, RELEASES, ROOT
 from tests.services.opening import services_of
 
@@ -80,6 +80,12 @@ def test_the_program_of_a_release_is_unchanged(release):
 @pytest.mark.parametrize("release", agent_runs.DUMP_BY_RELEASE)
 def test_the_agents_of_a_release_are_unchanged(release):
     recorded = databases.manifest_of(agent_runs.DUMP_BY_RELEASE[release])["modules"]
+    assert {module: databases.checksum_of(module) for module in recorded} == recorded
+
+
+@pytest.mark.parametrize("release", celery_runs.FOLDER_BY_RELEASE)
+def test_the_celery_application_of_a_release_is_unchanged(release):
+    recorded = databases.manifest_of(celery_runs.FOLDER_BY_RELEASE[release] / "sqlite.sql")["modules"]
     assert {module: databases.checksum_of(module) for module in recorded} == recorded
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from osprotocol import __version__, connect
 from osprotocol._foundation import limits
-from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, STABLE_REPLAY
+from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.processes.waiting import until as eventually
@@ -26,7 +26,12 @@ from tests.releases.test_clients import checked_out
 
 pytestmark = pytest.mark.postgres
 
-FORMAT_BY_RELEASE = {"62416b8": FIRST_FORMAT, "762eaf45": FIRST_FORMAT, "f22270a5": STABLE_REPLAY}
+FORMAT_BY_RELEASE = {
+    "62416b8": FIRST_FORMAT,
+    "762eaf45": FIRST_FORMAT,
+    "f22270a5": STABLE_REPLAY,
+    "a2245f52": SAFE_RECOVERY,
+}
 """The newest format that each release with PostgreSQL knows."""
 
 

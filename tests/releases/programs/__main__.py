@@ -4,32 +4,19 @@ import asyncio
 import importlib
 import json
 import os
-import socket
 import sys
-from datetime import UTC, datetime
+from importlib.util import find_spec
 
 import osprotocol
 
 from .bank import PAYMENTS
+from .past import move_to_the_past
 from .scenario import EFFECTS, PHASE, SCENARIOS
-
-try:
-    from osprotocol._foundation.clock import SystemClock
-except ImportError:  # up to 0.3.0
-    from osprotocol._clock import SystemClock
 
 _PATIENCE_S = 200
 _IS_FIRST = not hasattr(osprotocol.Context, "continue_with")
 _SUBJECTS_OF_THE_FOURTH = ("stops", "unions", "sets", "positions", "conversations", "queues")
-
-
-class PastClock(SystemClock):
-    """Starts long ago, so that the timers of a recording are due wherever it is opened."""
-
-    offset_us = int(datetime(2024, 6, 1, tzinfo=UTC).timestamp() * 1_000_000) - SystemClock().now()
-
-    def now(self):
-        return super().now() + self.offset_us
+_SUBJECTS_OF_THE_FIFTH = ("watching", "late_results", "kills", "cleanups")
 
 
 def load(modules):
@@ -47,14 +34,16 @@ def usual_modules():
     if hasattr(osprotocol.Context, "publish"):
         # The shared modules get checksums too: an edit there would give the workflows another code version.
         modules += ["scenario", "bank", *(f"fourth_release.{subject}" for subject in _SUBJECTS_OF_THE_FOURTH)]
+    if find_spec("osprotocol.celery"):
+        modules += [f"fifth_release.{subject}" for subject in _SUBJECTS_OF_THE_FIFTH]
     return modules
 
 
 async def store(url, modules):
     settings = load(modules)
-    socket.gethostname = lambda: "somewhere"
+    move_to_the_past()
     connect = osprotocol.connect if _IS_FIRST else sys.modules["osprotocol.connect"].connect_hooked
-    async with asyncio.timeout(_PATIENCE_S), connect(url, clock=PastClock(), linger_ms=0, **settings) as client:
+    async with asyncio.timeout(_PATIENCE_S), connect(url, linger_ms=0, **settings) as client:
         runs = {name: (await prepare(client)).id for name, (prepare, _) in SCENARIOS.items()}
         print(json.dumps({"modules": modules, "runs": runs, "payments_before": sorted(PAYMENTS)}), flush=True)
         os._exit(0)  # a crash, while steps are running
