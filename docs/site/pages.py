@@ -22,6 +22,7 @@ _UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 UNLISTED = ("upgrading-from-0.1.md",)
 """Pages that only links lead to."""
 _UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md")
+_FOR_CONTRIBUTORS = re.compile(r"(src|tests)/.*\.md")
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)
 _LINK = re.compile(r"(?<=\]\()(?!\w+:)[^)\s]+(?=\))|(?<=<img src=\")[^\"]+")
@@ -84,7 +85,7 @@ def with_linked_files(pages: dict[str, Page]) -> dict[str, str]:
     while pending:
         name, page = pending.popitem()
         texts[name] = _as_python_markdown(replace_links(page.text, partial(target_of, name=name, origin=page.origin)))
-        if name in _UNSEARCHED_PAGES:
+        if name in _UNSEARCHED_PAGES or _FOR_CONTRIBUTORS.fullmatch(page.origin):
             texts[name] = _UNSEARCHED + texts[name]
     return texts
 

@@ -29,6 +29,12 @@ console.md#answer-from-a-notification: security.md#links-in-messages
 console.md#filter-runs: console.md#search-and-filter-runs
 console.md#keyboard-shortcuts: reference/console.md#keyboard-shortcuts
 console.md#search: console.md#search-and-filter-runs
+contributing.md#console-pages: repository/src/osprotocol/server/console/README-md.md
+contributing.md#documents: repository/tests/docs/README-md.md
+contributing.md#migrations-on-postgresql: repository/tests/releases/README-md.md#migrations-on-postgresql
+contributing.md#records-that-old-workers-would-misread: repository/tests/releases/README-md.md#records-that-old-workers-would-misread
+contributing.md#releases: repository/tests/releases/README-md.md
+contributing.md#set-up-and-test: contributing.md#make-a-change
 conversation.md#a-chat: streaming.md#a-chat
 conversation.md#ag-ui-and-vercels-ai-sdk: streaming.md#ag-ui-and-vercels-ai-sdk
 conversation.md#state: conversation.md#query-the-state-of-a-run
