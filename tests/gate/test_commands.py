@@ -25,8 +25,11 @@ def test_postgres(): ...
 @pytest.mark.long
 def test_long(): ...
 """
-OUR_SETTINGS = ("-c", "pyproject.toml", "-p", "tests.conftest")
 WITHOUT_A_FRAMEWORK = "import sys, pytest; sys.modules['deepagents'] = None; pytest.main(sys.argv[1:])"
+
+
+def with_our_settings(file):
+    return ["-c", "pyproject.toml", "-p", "tests.conftest", f"--confcutdir={file.parent}", str(file)]
 
 
 def output_of(*command):
@@ -36,7 +39,7 @@ def output_of(*command):
 @pytest.fixture
 def run_mixed(tmp_path):
     (tmp_path / "test_mixed.py").write_text(MIXED)
-    command = [sys.executable, "-m", "pytest", *OUR_SETTINGS, tmp_path / "test_mixed.py"]
+    command = [sys.executable, "-m", "pytest", *with_our_settings(tmp_path / "test_mixed.py")]
     return lambda *options: output_of(*command, *options)
 
 
@@ -61,7 +64,7 @@ def test_a_named_file_says_which_framework_is_missing():
 def test_a_slice_runs_a_part_of_a_set(tmp_path):
     file = tmp_path / "test_many.py"
     file.write_text("import pytest\n@pytest.mark.postgres\n@pytest.mark.parametrize('n', range(80))\ndef test(n): ...")
-    assert 0 < len(collect(*OUR_SETTINGS, "--set=postgres", "--slice=0", str(file))) < 40
+    assert 0 < len(collect(*with_our_settings(file), "--set=postgres", "--slice=0")) < 40
 
 
 def test_make_help_fits_on_a_screen():
