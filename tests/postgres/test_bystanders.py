@@ -93,7 +93,7 @@ async def test_a_worker_of_another_queue_does_not_search_for_a_run(url, trips):
             await web.start_many(mail, [number])
             await until(lambda heard=heard: other._engine.router._external_commits > heard)
             await other._engine.writer.drain()
-        await (await web.start(report)).result
+        await test_traffic.result_of(web, report)
     searches = [trip for trip in trips["other"] if "osprotocol.locked" in "".join(trip)]
     assert 0 < len(searches) < 10  # a few when it joins, and one for its own run
 

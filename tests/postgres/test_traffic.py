@@ -71,6 +71,12 @@ async def traffic(ctx: Context) -> int:
     return await ctx.step(act)
 
 
+async def result_of(client, flow):
+    """Reads the run again: if it ends before its start returns, only the periodic check would notice."""
+    started = await client.start(flow)
+    return await (await client.get(started.id)).result
+
+
 def define(count):
     for number in range(count):
 
@@ -86,7 +92,7 @@ async def test_a_run_takes_a_worker_at_most_six_round_trips(url, trips, workflow
         counts = []
         for _ in range(20):  # some meet what the worker does besides
             trips.clear()
-            assert await (await client.start(traffic)).result == 1
+            assert await result_of(client, traffic) == 1
             counts.append(len(trips["worker"]))
     assert 0 < min(counts[1:]) <= 6
 
