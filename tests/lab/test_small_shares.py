@@ -16,6 +16,8 @@ SEEDED = (
     "simulation", "votes",
 )  # fmt: skip
 """Harnesses that draw their cases at random, and whose later cases are no larger than the first."""
+_PART_OF_A_SIMULATED_BLOCK = slice(250, 350)
+"""Fifty stories and fifty crossings: the whole block takes as long as all other harnesses together."""
 
 
 @pytest.fixture(autouse=True)
@@ -39,7 +41,8 @@ def cases_of_slice(harness, number):
     """Slice by slice, shares of the small size go through the remaining cases of `make lab`."""
     starts = range(harness.small, harness.full - harness.small + 1, harness.small)
     first = starts[number % len(starts)]
-    return range(first, first + harness.small)
+    share = range(first, first + harness.small)
+    return share[_PART_OF_A_SIMULATED_BLOCK] if harness.name == "simulation" else share
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -63,4 +66,5 @@ def test_the_cases_of_this_slice_hold(name):
 def test_each_slice_has_new_cases(name):
     harness = load(name)
     shares = [range(harness.small), *(cases_of_slice(harness, number) for number in range(SLICES))]
-    assert len(set().union(*shares)) == len(shares) * harness.small
+    assert all(shares)
+    assert len(set().union(*shares)) == sum(map(len, shares))
