@@ -1,15 +1,18 @@
-"""Runs stages one after another, whether or not they pass, and reports each one's result and time."""
+"""Runs all stages, whether or not they pass, and reports each one's result and time."""
 
 import json
 import os
 import shutil
 import subprocess
 import tempfile
+import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import IO
 
 from tests.files import ROOT
 from tests.gate.stages import Stage
@@ -33,23 +36,60 @@ def run_stages(stages: Sequence[Stage], record: Path, *, resume: bool = False, r
     earlier = _read(record) if resume else {}
     results = dict(earlier)
     _write(record, results)
+    began = time.monotonic()
+    lock = threading.Lock()
+
+    def run_and_record(stage: Stage) -> None:
+        result = _run(stage, root)
+        with lock:
+            results[stage.target] = result
+            _write(record, results)
+
     try:
-        for stage in stages:
-            if stage.target not in earlier:
-                results[stage.target] = _run(stage, root)
-                _write(record, results)
+        _run_in_lanes([stage for stage in stages if stage.target not in earlier], run_and_record)
     finally:  # also after Ctrl-C
         _print_summary(stages, results, earlier)
+        print(_row("elapsed", "", time.monotonic() - began), flush=True)
     return all(results[stage.target].has_passed for stage in stages)
 
 
+def _run_in_lanes(stages: Sequence[Stage], run: Callable[[Stage], None]) -> None:
+    background = ThreadPoolExecutor(max_workers=1)
+    started = []
+    try:
+        for stage in stages:
+            if stage.lane == "alone":
+                wait(started)
+            if stage.lane == "background":
+                started.append(background.submit(run, stage))
+            else:
+                run(stage)
+        for future in started:
+            future.result()
+    finally:
+        background.shutdown(cancel_futures=True)
+
+
 def _run(stage: Stage, root: Path) -> Result:
-    print(f"\n=== {_command_of(stage)}", flush=True)
+    command = ["make", "--no-print-directory", stage.target, f"SELECT={' '.join(stage.selection)}"]
     began = time.monotonic()
-    with _temporary_files(stage) as variables:
-        command = ["make", "--no-print-directory", stage.target, f"SELECT={' '.join(stage.selection)}"]
-        done = subprocess.run(command, cwd=root, env=os.environ | variables)
+    with _temporary_files(stage) as variables, _output_of(stage) as output:
+        done = subprocess.run(command, cwd=root, env=os.environ | variables, stdout=output, stderr=output)
     return Result(stage.target, done.returncode == 0, time.monotonic() - began)
+
+
+@contextmanager
+def _output_of(stage: Stage) -> Iterator[IO[str] | None]:
+    """A stage in the background prints in one piece, when it ends."""
+    heading = f"\n=== {_command_of(stage)}"
+    if stage.lane != "background":
+        print(heading, flush=True)
+        yield None
+        return
+    with tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace") as file:
+        yield file
+        file.seek(0)
+        print(f"{heading}, in the background\n{file.read()}=== End of {stage.target}", flush=True)
 
 
 def _command_of(stage: Stage) -> str:
@@ -101,7 +141,6 @@ def _print_summary(stages: Sequence[Stage], results: dict[str, Result], earlier:
             print(_row(stage.target, "passed", result.seconds))
         else:
             print(_row(stage.target, "FAILED", result.seconds), f" repeat with: {_command_of(stage)}")
-    print(_row("total", "", sum(result.seconds for result in results.values())), flush=True)
 
 
 def _row(name: str, outcome: str, seconds: float) -> str:

@@ -9,14 +9,14 @@ from tests.gate.core import CORE
 from tests.gate.listing import Case
 from tests.gate.rotation import SLICES
 
-_COSTLY_FOLDERS = frozenset(
+_COSTLY = frozenset(
     f"tests/{name}"
     for name in (
         "blocking", "browser", "celery", "cli", "crash", "deploy", "deploys", "django", "docs", "examples", "lab",
-        "model", "processes", "releases",
+        "model", "processes", "releases", "oracle/test_plain_python.py", "server/routes/test_schemathesis.py",
     )
 )  # fmt: skip
-"""Most of their slow tests start processes."""
+"""Most of their slow tests start processes, or search for many seconds."""
 _MIGRATIONS = "src/osprotocol/*/sql/version_*.sql"
 
 
@@ -41,6 +41,6 @@ def _cheap_functions(cases: Iterable[Case]) -> list[list[str]]:
     """Return the parameter sets of each slow function outside the costly folders."""
     ids_by_function = defaultdict(list)
     for case in cases:
-        if case.set_name == "slow" and not case.is_in(_COSTLY_FOLDERS):
+        if case.set_name == "slow" and not case.is_in(_COSTLY):
             ids_by_function[case.function].append(case.id)
     return [sorted(ids) for ids in ids_by_function.values()]

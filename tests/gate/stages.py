@@ -3,6 +3,8 @@
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from fnmatch import fnmatch
+from functools import partial
+from typing import Literal
 
 from tests.files import ROOT, own_files
 from tests.gate.listing import collect
@@ -20,6 +22,8 @@ class Stage:
     Attributes:
         target: its name in the Makefile.
         set_name: the set of tests that it runs, if any.
+        lane: stages that use one core run one by one in the background, beside those in the foreground. A stage that
+            runs alone waits for them.
         is_sliced: the gate runs a slice of it, instead of all of it.
         turns: the slices in which the gate runs it, modulo `SLICES`.
         watches: patterns of paths. If one has changed, the gate runs the stage out of turn.
@@ -29,6 +33,7 @@ class Stage:
 
     target: str
     set_name: str | None = None
+    lane: Literal["alone", "foreground", "background"] = "alone"
     is_sliced: bool = False
     turns: Collection[int] = range(SLICES)
     watches: tuple[str, ...] = ()
@@ -36,34 +41,41 @@ class Stage:
     selection: tuple[str, ...] = ()
 
 
+_background = partial(Stage, lane="background")
+
 STAGES = (
     Stage("test", "quick"),
-    Stage("check"),
-    Stage("test-wheel"),
-    Stage("test-counts", "counts"),
-    Stage("test-slow", "slow", is_sliced=True),
-    Stage("test-postgres", "postgres", is_sliced=True, areas=("postgres",)),
+    _background("check"),
+    _background("test-wheel"),
+    _background("test-counts", "counts"),
+    _background("check-macos", turns=[0], areas=("platforms",)),
+    _background("check-workflow", turns=[1], watches=(".github/*",)),
+    _background("test-search", turns=[1], watches=("*.md", "docs/site/*", "tests/docs/search.py"), areas=("docs",)),
+    _background("test-environments", turns=[2], watches=("*/environments*",), areas=("environments",)),
+    _background("test-sign-in", "provider", turns=[5], watches=("tests/browser/test_company.py", "src/*/sso/*")),
+    _background("test-image", "image", turns=[7], watches=("tests/deploy/test_image.py", "deploy/*")),
+    # The tests on PostgreSQL wait the most, so they leave room for the background.
+    Stage("test-postgres", "postgres", lane="foreground", is_sliced=True, areas=("postgres",)),
+    Stage("test-slow", "slow", lane="foreground", is_sliced=True),
     # This installs the agent frameworks, so the stages above show that nothing else needs them.
     Stage("test-agents", "agents", is_sliced=True, areas=("agents",)),
-    Stage("test-search", turns=[1], watches=("*.md", "docs/site/*", "tests/docs/search.py"), areas=("docs",)),
-    Stage("check-workflow", turns=[1], watches=(".github/*",)),
-    Stage(
-        "test-environments", turns=[2], watches=(".ci/environments", "tests/environments/*"), areas=("environments",)
-    ),
+    Stage("test-psycopg-oldest", turns=[0], areas=("postgres",)),
     Stage("test-django-newest", turns=[3], watches=(".ci/newest-django",), areas=("django",)),
     Stage("test-agent-protocols", turns=[4], watches=("tests/server/agents/suite*",), areas=("agents", "server")),
-    Stage("test-sign-in", "provider", turns=[5], watches=("tests/browser/test_company.py", "src/*/sso/*")),
-    Stage("test-agents-newest", turns=[6], watches=(".ci/newest-agents",), areas=("agents",)),
-    Stage("test-image", "image", turns=[7], watches=("tests/deploy/test_image.py", "deploy/*")),
-    Stage("test-psycopg-oldest", turns=[0], areas=("postgres",)),
-    Stage("check-macos", turns=[0], areas=("platforms",)),
+    Stage("test-agents-newest", is_sliced=True, turns=[6], areas=("agents",)),
     Stage("test-long", "long", turns=[]),
 )
 
 
 def stages_of_gate(number: int, changed: Collection[str] = ()) -> list[Stage]:
     due = [stage for stage in STAGES if number % SLICES in stage.turns or _is_affected(stage, changed)]
-    return [replace(stage, selection=(f"--slice={number}",)) if stage.is_sliced else stage for stage in due]
+    return [_sliced(stage, number) if stage.is_sliced else stage for stage in due]
+
+
+def _sliced(stage: Stage, number: int) -> Stage:
+    if len(stage.turns) == 1:
+        number //= SLICES  # or it would run the same slice in every round
+    return replace(stage, selection=(f"--slice={number}",))
 
 
 def _is_affected(stage: Stage, changed: Collection[str]) -> bool:

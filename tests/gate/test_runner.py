@@ -1,5 +1,6 @@
 """Stages run with real make, on a Makefile of their own."""
 
+import os
 import re
 
 import pytest
@@ -14,7 +15,7 @@ first second third:
 \t@echo $@ $(SELECT) >>log
 \t@test ! -e $@.fails
 """
-STAGES = [Stage("first"), Stage("second", selection=("--slice=3",)), Stage("third")]
+STAGES = [Stage("first", lane="background"), Stage("second", selection=("--slice=3",)), Stage("third")]
 
 
 @pytest.fixture
@@ -45,8 +46,20 @@ def test_the_summary_has_the_result_and_time_of_each_stage(run, capfd):
         "first passed N s",
         'second FAILED N s repeat with: make second SELECT="--slice=3"',
         "third passed N s",
-        "total N s",
+        "elapsed N s",
     ]
+
+
+def test_a_stage_in_the_background_prints_its_errors(run, capfd):
+    run(failing="first")
+    assert re.search(r"make first, in the background\n.*first.* 1\n=== End of first", capfd.readouterr().out)
+
+
+def test_the_foreground_runs_beside_the_background(tmp_path):
+    os.mkfifo(tmp_path / "pipe")  # neither end opens without the other
+    (tmp_path / "Makefile").write_text("read:\n\tcat pipe\nwrite:\n\techo >pipe\n")
+    stages = [Stage("read", lane="background"), Stage("write", lane="foreground")]
+    assert run_stages(stages, tmp_path / "record.json", root=tmp_path)
 
 
 def test_resuming_runs_only_what_has_not_passed(run):

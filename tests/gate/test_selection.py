@@ -62,6 +62,12 @@ def test_one_slice_uses_the_newest_agent_frameworks():
     assert sum("test-agents-newest" in targets(stages_of_gate(number)) for number in range(SLICES)) == 1
 
 
+def test_the_newest_frameworks_get_another_slice_in_each_round():
+    stages = [stage for number in range(2 * SLICES) for stage in stages_of_gate(number)]
+    selections = [stage.selection for stage in stages if stage.target == "test-agents-newest"]
+    assert selections == [("--slice=0",), ("--slice=1",)]
+
+
 def test_a_stage_runs_out_of_turn_if_its_files_change():
     assert all("test-image" in targets(stages_of_gate(number, ["deploy/Dockerfile"])) for number in range(SLICES))
 
