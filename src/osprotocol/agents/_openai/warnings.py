@@ -16,11 +16,13 @@ NOT_DURABLE = (
 _RUNNER_MODULES = ("agents.run", "agents.run_internal.run_loop", "agents.run_internal.tool_execution")
 for _module in _RUNNER_MODULES:
     require_internal(_module in sys.modules, "openai-agents", f"the module {_module}")
+# Newer releases create the runner's tasks in a module that 0.24 lacks.
+_WATCHED_MODULES = (*_RUNNER_MODULES, "agents.run_internal.run_cancellation")
 
 
 def _notice(module: str) -> None:
     # Each turn of an agent makes tasks. So do sessions, MCP servers and the closing of providers, which ask no model.
-    if module in _RUNNER_MODULES and scope.get() is None:
+    if module in _WATCHED_MODULES and scope.get() is None:
         warn(NOT_DURABLE)
 
 
