@@ -21,6 +21,7 @@ async def test_a_run_with_5000_steps_opens(desk: Desk) -> None:
     began = monotonic_s()
     await page.goto(f"/runs/{execution.id}")
     await expect(page.get_by_role("main")).to_contain_text("completed")
+    await page.get_by_role("link", name="Show the whole run").click()
     await expect(page.get_by_role("main")).to_contain_text("5,000")
     took_s = monotonic_s() - began
     size = len(await page.content())
