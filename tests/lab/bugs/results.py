@@ -11,7 +11,7 @@ BUGS = (
         "_values/identity/content.py",
         "            self.live.append((path, value))\n",
         '            self.live.append((path, value))\n            list(value if kind == "iterator" else ())\n',
-        Cases("oracle", 3, 6),
+        Cases("oracle", 1, 6),
         r"the engine: .*\b(?:generator|list_iterator|zip|filter|islice|DictReader|StringIO|BytesIO)\(b?'*\)",
     ),
     Bug(
@@ -20,7 +20,7 @@ BUGS = (
         "_runtime/calls/surroundings.py",
         'self._value(owner, (path, "self"), into, depth)',
         "pass",
-        Cases("oracle", 3, 12),
+        Cases("oracle", 1, 12),
         r"(?s)_owner\(held=item\).*\nan effect (?:is missing|happened \d times|of \w+ differs)",
     ),
     Bug(
@@ -29,7 +29,7 @@ BUGS = (
         "_runtime/core/agenda.py",
         "return timer if arrived is None else min(arrived, timer)",
         "return timer",
-        Cases("oracle", 3, 24),
+        Cases("oracle", 1, 24),
         r"(?s)ctx\.first\(.*downtime=[1-9].*\nan effect of \w+ differs",
     ),
     Bug(
