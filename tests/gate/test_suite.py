@@ -1,5 +1,8 @@
 """The slices of the real suite: together they are all of it, and each has the core."""
 
+import fcntl
+import pickle
+
 import pytest
 
 from tests.agents.conftest import skip_without_frameworks
@@ -17,9 +20,17 @@ pytestmark = pytest.mark.agents  # the whole suite cannot be collected without t
 
 
 @pytest.fixture(scope="module")
-def suite():
+def suite(tmp_path_factory, worker_id):
+    """Collecting takes many seconds, so the first worker does it for all."""
     skip_without_frameworks()
-    return collect("tests")
+    if worker_id == "master":
+        return collect("tests")
+    shared = tmp_path_factory.getbasetemp().parent / "suite.pickle"
+    with shared.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not shared.exists():
+            shared.write_bytes(pickle.dumps(collect("tests")))
+    return pickle.loads(shared.read_bytes())
 
 
 def ids_run_by(stage, number, suite):
