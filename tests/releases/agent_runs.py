@@ -28,9 +28,8 @@ DUMP_BY_RELEASE = {release: RECORDED / release / _DUMP for release in RELEASES[R
 
 
 def _scenario_of(prompt: Prompt) -> str:
-    return re.search(r"^[a-z-]+: (waiting|failed|in flight|cancelling)[a-z ]*", "\n".join(prompt.users), re.MULTILINE)[
-        0
-    ]
+    pattern = r"^[a-z-]+: (waiting|failed|in flight|cancelling)[a-z ]*"
+    return re.search(pattern, "\n".join(prompt.users), re.MULTILINE)[0]
 
 
 def _answer(prompt: Prompt, is_recording: bool) -> Answer:
