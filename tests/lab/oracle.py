@@ -29,7 +29,7 @@ _resources = ExitStack()
 def _postgres() -> Databases:
     binaries = find_binaries()
     if binaries is None:
-        raise Violation("there is no PostgreSQL here; install the system's, or run pip install '.[test-postgres]'")
+        raise Violation("there is no PostgreSQL here; install the system's, or run make setup-postgres")
     return empty_databases(_resources.enter_context(Server(binaries)).url)
 
 
