@@ -32,7 +32,7 @@ from zlib import crc32
 from osprotocol import _compat
 from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
-from osprotocol._definition.code_version import digest_of_source
+from osprotocol._definition.code_version import editions_of, key_code_of
 from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
 from osprotocol._definition.parameter_names import ParameterNames
 from osprotocol._definition.queues import queue_name
@@ -410,6 +410,7 @@ class Workflow(Generic[P, R]):
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
         self.version = version
         self.code = self._edition = version or ""
+        self._edition_by_former: dict[str | None, str] = {}
         self._key_code = ""
         refuse_connection(options)
         self.options = options or no_options()
@@ -681,25 +682,16 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     if known is not None and _origin(known) != _origin(defined):
         raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
     # Now, not when somebody asks: by then the file may be that of the next deployment.
-    source = digest_of_source(defined.function, Workflow, *Workflow.__subclasses__())
-    defined.code = defined.version or source
-    defined._edition = f"{defined.version}/{source}" if defined.version else source  # an edit may keep the version
-    defined._key_code = _key_code_of(defined)
+    kinds = (Workflow, *Workflow.__subclasses__())
+    defined._edition, defined._edition_by_former = editions_of(defined.function, defined.version, *kinds)
+    defined.code = defined.version or defined._edition
+    limit = defined.options.limit
+    defined._key_code = key_code_of(defined.function, limit.key_of if limit else None, Workflow)
     _workflows[defined.name] = defined
     note_application(defined.function)
     if defined.options.has_functions:
         _with_functions.add(defined.name)
     return defined
-
-
-def _key_code_of(defined: Workflow[..., Any]) -> str:
-    """A digest of the source files that the key function of a workflow's limit may depend on; "" without one."""
-    limit = defined.options.limit
-    if limit is None or limit.key_of is None:
-        return ""
-    functions = (defined.function, limit.key_of) if inspect.isfunction(limit.key_of) else (defined.function,)
-    # With the prefix, workers move the runs whose key a release up to 0.3.0 has spelled with an unsorted set.
-    return "sorted " + "".join(digest_of_source(function, Workflow) for function in functions)
 
 
 def _origin(defined: Workflow[..., Any]) -> str:

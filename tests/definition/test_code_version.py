@@ -57,3 +57,33 @@ def test_the_same_code_in_another_folder_is_the_same(project: Path, monkeypatch:
         (release / name).write_text(text, encoding="utf-8")
     monkeypatch.syspath_prepend(str(release))
     assert _digest() == before
+
+
+@pytest.mark.parametrize(
+    ("folder", "is_other"),
+    [(".venv/lib/site-packages", False), ("lib/dist-packages", False), (".venv/src/types", False), ("libs", True)],
+)
+def test_only_packages_outside_of_the_environment_count(
+    folder: str, is_other: bool, project: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (project / folder).mkdir(parents=True)
+    library = (project / "osp_types.py").rename(project / folder / "osp_types.py")
+    monkeypatch.syspath_prepend(str(library.parent))
+    monkeypatch.setattr(sys, "prefix", str(project / ".venv"))
+    before = _digest()
+    library.write_text("class Order:\n    upgraded = True\n", encoding="utf-8")
+    assert (_digest() != before) is is_other
+
+
+def test_the_files_of_an_installed_application_count(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    package = project / ".venv/lib/site-packages/osp_flow"
+    package.mkdir(parents=True)
+    (package / "__init__.py").write_text("from . import prices\nasync def sell(ctx): ...\n", encoding="utf-8")
+    monkeypatch.syspath_prepend(str(package.parent))
+    monkeypatch.setattr(sys, "prefix", str(project / ".venv"))
+    digests = set()
+    for text in ("PRICE = 9", "PRICE = 10"):
+        (package / "prices.py").write_text(text, encoding="utf-8")
+        digests.add(_digest())
+        del sys.modules["osp_flow.prices"]
+    assert len(digests) == 2

@@ -7,8 +7,9 @@ Of a worker that was killed before that, only a `Crash` is known.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from osprotocol._definition.code_version import version_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind, groups_around
 from osprotocol._lifecycle.state import Event
@@ -16,9 +17,14 @@ from osprotocol._runtime.marks import take_marks
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
 from osprotocol.protocol.events import STEPS_RUNNING
+from osprotocol.workflow import Workflow
 
 CRASH = "osprotocol crash"
 """The name under which a person accepts changed code after a crash."""
+EXCUSED = (
+    "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
+    "the run continues, so if an edit has moved the interrupted step, that runs again with another idempotency key"
+)
 
 
 class RunningCall(NamedTuple):
@@ -53,11 +59,19 @@ class Crash(NamedTuple):
         editions: the code of that claim, and what a person has accepted in its place.
         ended: the waits that had ended by then. A step does not wait for the record of that.
         patched: the positions from which a patch has kept the run on its old code since.
+        lenient_editions: those of `editions` that outlast an upgrade of packages, although their digest covers these:
+            a claim up to 0.3.0, which never asked, and what a person has accepted for a worker of 0.4.0.
     """
 
     editions: list[str | None]
     ended: frozenset[str]
     patched: set[str]
+    lenient_editions: list[str]
+
+    def is_excused(self, workflow: Workflow[..., Any]) -> bool:
+        """Return whether an upgrade of packages may be all that separates a workflow from a lenient edition."""
+        has_packages_in_folder = bool(workflow._edition_by_former)
+        return has_packages_in_folder and (workflow.version or None) in map(version_in, self.lenient_editions)
 
     def is_patched(self, position: str) -> bool:
         """Return whether a patch has kept the code at a position as it was."""
@@ -66,11 +80,13 @@ class Crash(NamedTuple):
         )
 
 
-def crash_at(event: Event, edition: str, recorded: Mapping[str, Recorded], answered: Mapping[str, Event]) -> Crash:
+def crash_at(
+    event: Event, edition: str | None, recorded: Mapping[str, Recorded], answered: Mapping[str, Event]
+) -> Crash:
     """Return the crash that an event reports."""
     waits = {at: one for at, one in recorded.items() if one.completed is None and one.kind != "step"}
     slept = {at for at, one in waits.items() if one.kind == "sleep" and decode(one.last.value)["until"] <= event.at}
-    return Crash([edition], frozenset(slept | (waits.keys() & answered.keys())), set())
+    return Crash([edition], frozenset(slept | (waits.keys() & answered.keys())), set(), [])
 
 
 def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:

@@ -20,7 +20,7 @@ from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute
-from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.replay import Replay, read_journal
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol.workflow import Workflow
 
@@ -51,7 +51,8 @@ class ReplayCheck(Attempt):
     _buffer, _claim = _DiscardingBuffer, _QuietClaim
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
-        super().__init__(worker, workflow, state, read_journal(events))
+        replay = read_journal(events, Replay(edition_by_former=workflow._edition_by_former))
+        super().__init__(worker, workflow, state, replay)
         self.gate.hold("check")
         self.differences: list[Difference] = []
         self.problem: str | None = None

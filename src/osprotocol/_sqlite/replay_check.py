@@ -98,7 +98,7 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
             death = events[-1]._replace(type="run.recovered", at=worker.clock.now(), value='{"deaths":1}')
             killed = await rehearse(worker, workflow, state, [*events, death])
     # A rehearsal does not get past a wait whose end the journal lacks.
-    is_unseen = any(one.ended for one in killed.crashes)
+    is_unseen = any(crash.ended and not crash.is_excused(workflow) for crash in killed.crashes)
     stops_if_killed = run.problem is None and (is_unseen or bool(killed.differences))
     asks_anew = any(run.replay.recorded[position].kind == "request" for position in run.matcher.replaced)
     edits = tuple({one.edit or one.remedy: one for one in run.differences}.values())

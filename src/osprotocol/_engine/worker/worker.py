@@ -172,7 +172,7 @@ class Worker:
         if is_read and (state.attempt > 1 or state.origin is not None):
             is_read = not uses_patches(workflow)  # see `find_earlier_patches`, which needs the phase of loading
         if attempt is None:
-            attempt = self.make_attempt(self, workflow, state, Replay())
+            attempt = self.make_attempt(self, workflow, state, Replay(edition_by_former=workflow._edition_by_former))
         else:
             attempt.claim.renew(state)
         if is_read:
