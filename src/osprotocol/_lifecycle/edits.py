@@ -7,6 +7,9 @@ from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.commands import Vote
+from osprotocol._lifecycle.notices import (
+    with_problem,
+)
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.annex import annex_of
@@ -176,7 +179,7 @@ def change_to(request: RequestState, value: str) -> RequestState:
         revision=request.revision + 1,
         responses="[]",
         auto_approve=False,
-        message=None,
+        message=with_problem(request.message, None),
     )
 
 

@@ -34,6 +34,9 @@ from osprotocol._lifecycle.eligibility import (
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._lifecycle.holds import RESTORED, attention_for, meant_by
+from osprotocol._lifecycle.notices import (
+    with_problem,
+)
 from osprotocol._lifecycle.pauses import pass_down
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
@@ -490,13 +493,14 @@ def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
     if request.status not in ("answered", "approved") or is_ended_by_cancel:
         return
     transition.set(cancel_deadline=None)
+    problem = command.message[: limits.TEXT_CHARACTERS]
     request = edits.unchanged(request)._replace(
         status="open",
         closed_at=None,
         responses="[]",
         revision=request.revision + 1,
-        message=command.message[: limits.TEXT_CHARACTERS],
+        message=with_problem(request.message, problem),
     )
     transition.put(request)
-    data = {"requestId": request.id, "revision": request.revision, "message": request.message}
+    data = {"requestId": request.id, "revision": request.revision, "message": problem}
     transition.emit("request.reopened", data, request.position, request.kind)

@@ -9,10 +9,12 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._engine.views.snapshots import wire_request, with_whole_value
 from osprotocol._foundation.clock import from_datetime, to_datetime
+from osprotocol._lifecycle.notices import (
+    parse_notice,
+)
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.audit import entry_of_row
 from osprotocol._store.database import Database
-from osprotocol._store.decisions import UNUSED
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.redaction import MASK, redact, redact_text
@@ -117,7 +119,7 @@ def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) 
     votes = [_vote(record, request.revision) for record in records] or list(
         map(_vote_without_record, request.responses)
     )
-    if request.message == UNUSED:
+    if parse_notice(request.message).is_unused:
         votes = [vote.model_copy(update={"counted": False}) for vote in votes]
     digest = request.digest
     if (question, shown_original, shown_payload) != (request.prompt, original, request.payload):

@@ -5,18 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.notices import (
+    LIKE_VETO,
+    Notice,
+    parse_notice,
+    veto_after_rejection,
+    with_problem,
+)
 from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode
 
 KINDS: Final = ("approval", "input")
-UNUSED: Final = "the answer was not used, because the run no longer waited for it"
-"""The message of such a request. The audit export recognizes it by this text."""
-VETO: Final = "only a vote can approve"
-"""Begins the message of a request that repeats a rejected one, or was restored. ``vetoes_of_run`` has it too."""
 
 
 def open_approval(
@@ -27,7 +29,7 @@ def open_approval(
     `is_kept` says by its id whether the run has replayed a rejection, and so does not repeat that request.
     """
     for run in _earlier_tries(transaction, transaction.state(key)):
-        for one in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run))):
+        for one in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run, LIKE_VETO))):
             is_same = one.prompt == command.prompt or one.position == command.position is not None
             if is_same and not is_kept(one.id) and _is_current(transaction, one):
                 return transaction.apply(key, command._replace(auto_approve=False, message=_veto_text(one)))
@@ -55,11 +57,10 @@ def _is_current(transaction: Transaction, request: RequestState) -> bool:
 
 def _veto_text(request: RequestState) -> str | None:
     if request.status != "rejected":
-        return request.message
+        return with_problem(request.message, None)
     votes = [one for one in decode(request.responses) if not one["approved"]]
     names, reasons = ", ".join(one["by"] for one in votes), "; ".join(filter(None, (one["reason"] for one in votes)))
-    text = f"{VETO} this, because {names} rejected it in request {request.id}{reasons and ': '}{reasons}"
-    return text[: limits.TEXT_CHARACTERS]
+    return veto_after_rejection(request.id, names, reasons)
 
 
 def has_veto(transaction: Transaction, key: int) -> bool:
@@ -67,7 +68,7 @@ def has_veto(transaction: Transaction, key: int) -> bool:
     family = transaction.keys("family", key)
     transaction.prefetch("requests_of_run", ((run,) for run in family))
     return any(
-        one.status == "rejected" if one.auto_approve else (one.message or "").startswith(VETO)
+        one.status == "rejected" if one.auto_approve else parse_notice(one.message).veto
         for run in family
         for one in transaction.requests(run)
     )
@@ -93,17 +94,18 @@ def note_unused(transaction: Transaction, key: int, request_id: str) -> None:
     """If people have decided a request that the code will not read, say so once, on it and in the run's log."""
     state = transaction.state(key, request_id)
     for request in state.requests:
-        if request.id == request_id and _is_answered(request) and request.message != UNUSED:
+        if request.id == request_id and _is_answered(request) and not parse_notice(request.message).is_unused:
+            unused = Notice(is_unused=True).text
             names = ", ".join(one["by"] for one in decode(request.responses))
-            text = f"request {request.id} was {request.status} by {names}, but {UNUSED}"
-            transaction.annotate(request, UNUSED)
+            text = f"request {request.id} was {request.status} by {names}, but {unused}"
+            transaction.annotate(request, unused)
             transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt))
 
 
 def note_used(transaction: Transaction, request_id: str) -> None:
     """Take back `note_unused`, because a retry has read the answer."""
     for request in map(RequestState._make, transaction.rows("request_by_id", request_id)):
-        if request.message == UNUSED:
+        if parse_notice(request.message).is_unused:
             text, state = f"a retry has used the answer to request {request.id}", transaction.state(request.run)
             transaction.annotate(request, None)
             transaction.log(LogRow(state.key, transaction.now, "info", text, state.attempt))

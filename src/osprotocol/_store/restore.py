@@ -11,10 +11,16 @@ from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.holds import RESTORED, attention_for
+from osprotocol._lifecycle.notices import (
+    LIKE_RESTORED,
+    LIKE_VETO,
+    PLAIN_VETO,
+    parse_notice,
+    restore_warning,
+)
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
-from osprotocol._store.decisions import VETO
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
@@ -25,7 +31,6 @@ _PERIOD = "restored"
 """The setting that says from when to when the original may have advanced. Ticks of that period are held."""
 _OFF = "this database is a restored backup"
 """The reason why its webhooks are disabled: the original may still be delivering to them."""
-_WARNING = "This database is a restored backup"
 _AT_ONCE = 500
 
 Period = dict[str, Any]
@@ -45,8 +50,8 @@ def mark_as_backup(query: Callable[..., Iterable[Sequence[Any]]], source: Path |
 
 def _warn(query: Callable[..., object], marker: Period) -> None:
     """Put a warning on the open requests. Those that a timeout would approve wait for a person instead."""
-    text = f"{_WARNING}: this request may have been answered and acted on since {to_iso(marker['at'])}."
-    query("warn_of_restore", text, f"%{_WARNING}%", max(marker["at"], marker.get("newest", 0)), f"{VETO} this. ")
+    opened_by = max(marker["at"], marker.get("newest", 0))
+    query("warn_of_restore", restore_warning(marker["at"]), LIKE_RESTORED, opened_by, f"{PLAIN_VETO}. ", LIKE_VETO)
 
 
 def hold_unfinished_runs(transaction: Transaction) -> bool:
@@ -85,7 +90,7 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
     if attention_for(run, RESTORED):
         return False
     if run.updated_at >= backup_at and any(
-        one.status in DECIDED_BY_PEOPLE and (one.closed_at or 0) >= backup_at and _WARNING in (one.message or "")
+        one.status in DECIDED_BY_PEOPLE and (one.closed_at or 0) >= backup_at and parse_notice(one.message).restored
         for one in transaction.requests(run.key)
     ):
         return False

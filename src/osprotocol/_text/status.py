@@ -13,6 +13,9 @@ from typing import Final, assert_never
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.eligibility import identity, name_key
+from osprotocol._lifecycle.notices import (
+    parse_notice,
+)
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.protocol.request import Request, Response
@@ -173,10 +176,16 @@ def missing_voters(request: Request) -> str:
     return names if len(left) <= needed else f"{needed} of {names}"
 
 
+def lasting_message(request: Request | RequestState) -> str | None:
+    """Return the message of a request without the problem of an earlier answer."""
+    return request.message if request.revision == 1 else parse_notice(request.message)._replace(problem=None).text
+
+
 def note_of(request: Request | RequestState) -> str:
-    """Return the message of a request, after what kind of message it is."""
+    """Return the message of a request, after what kind of message it is; "" if it has none that still applies."""
+    message = request.message if request.status == "open" else lasting_message(request)
     is_reopened = request.status == "open" and request.revision > 1
-    return f"{'The last answer was rejected' if is_reopened else 'Note'}: {request.message}"
+    return parse_notice(message).shown(is_reopened=is_reopened) if message else ""
 
 
 def expiry_verdict(auto_approve: bool) -> str:

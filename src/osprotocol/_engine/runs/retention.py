@@ -10,6 +10,7 @@ from functools import partial
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.notices import LIKE_VETO
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store import message_scope
@@ -204,7 +205,7 @@ def _bound_by_rejection(transaction: Transaction, state: RunState) -> str | None
     """Return an unfinished retry or fork that may repeat a request which was rejected in a run."""
     relatives = transaction.rows("runs_from_or_of_seed", state.seed)
     copy = next((run_id for _, run_id, ended_at, _ in relatives if ended_at is None and run_id != state.seed), None)
-    return copy if copy is not None and transaction.rows("vetoes_of_run", state.key) else None
+    return copy if copy is not None and transaction.rows("vetoes_of_run", state.key, LIKE_VETO) else None
 
 
 def _later_retry(transaction: Transaction, family: set[int], before: int | None) -> str | None:

@@ -49,4 +49,4 @@ AND (position = ? OR input_digest = ?) AND NOT ({in_past_chapter});
 -- Rejections, and the requests that have repeated one and got no approval: the run with the rejection may be deleted.
 -- name: vetoes_of_run
 SELECT {requests} FROM requests WHERE run = ?
-AND (status = 'rejected' OR (status <> 'approved' AND message LIKE 'only a vote can approve%')) ORDER BY key;
+AND (status = 'rejected' OR (status <> 'approved' AND message LIKE ?)) ORDER BY key;

@@ -423,8 +423,11 @@ SELECT key FROM runs WHERE key > ? AND created_at <= ? AND ended_at IS NULL ORDE
 SELECT max(updated_at) FROM runs WHERE ended_at IS NULL;
 
 -- A request that its timeout would approve may have been rejected since the backup, so it becomes a veto.
+-- So does an edited approval: the edit has turned `auto_approve` off, but a retry would turn it on again.
 -- name: warn_of_restore
-UPDATE requests SET message = CASE WHEN auto_approve = 0 THEN '' ELSE CAST(?4 AS TEXT) END
+UPDATE requests SET message = CASE WHEN message LIKE ?5 THEN ''
+  WHEN auto_approve <> 0 OR (kind = 'approval' AND revision > 1 AND expires_at IS NOT NULL) THEN CAST(?4 AS TEXT)
+  ELSE '' END
   || coalesce(message || '. ', '') || CAST(?1 AS TEXT), auto_approve = 0,
 expires_at = CASE WHEN auto_approve = 0 THEN expires_at END
 WHERE status = 'open' AND topic IS NULL AND coalesce(message, '') NOT LIKE ?2 AND opened_at <= ?3;

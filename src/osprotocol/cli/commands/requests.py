@@ -11,7 +11,7 @@ from osprotocol._lifecycle.holds import meant_by
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
 from osprotocol._text.request_search import has_words
-from osprotocol._text.status import approvals_of, note_of, now_asked, starters_text, tally
+from osprotocol._text.status import approvals_of, lasting_message, now_asked, starters_text, tally
 from osprotocol.cli.commands.runs import all_requests, find
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
@@ -89,8 +89,8 @@ def _prompt_text(request: Request) -> str:
     details = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
     if changes := changes_of(request):
         details = f"changed: {summary(changes)}"
-    if request.message and request.revision == 1:
-        details = f"{request.message} {details}".strip()
+    if message := lasting_message(request):
+        details = f"{message} {details}".strip()
     return f"{short(request.prompt)} ({short(details, _MAX_DETAIL_CHARACTERS)})" if details else short(request.prompt)
 
 
@@ -231,8 +231,8 @@ async def _read_answer(session: Session, request: Request, argument: str | None)
 async def _write_receipt(session: Session, client: Client, request: Request) -> None:
     if not session.json and (changes := changes_of(request)):
         say(clean(f"changed: {summary(changes)}"))
-    if not session.json and request.message and request.revision == 1:
-        say(clean(note_of(request)))
+    if not session.json and (message := lasting_message(request)):
+        say(clean(f"Note: {message}"))
     if session.json:
         write(to_json(request))
     elif request.status == "open":

@@ -140,8 +140,8 @@ def compose_test_message(address: str, at: int) -> NotificationMessage:
 def _request_message(digest: Digest, link: str) -> NotificationMessage:
     [(request, workflow, slot, is_reminder)] = digest.requests
     paragraphs = [prompt_of(request)]
-    if request.message:
-        paragraphs.append(clean(note_of(request)))
+    if note := note_of(request):
+        paragraphs.append(clean(note))
     if is_reminder:
         paragraphs.insert(0, "This request still needs your answer.")
     return NotificationMessage(
