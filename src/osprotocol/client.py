@@ -6,6 +6,7 @@ import asyncio
 import logging
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from pathlib import Path
@@ -23,6 +24,7 @@ from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._definition import hooks
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import keep_ticking
+from osprotocol._foundation.frozen_time import real_bound
 from osprotocol._foundation.ids import typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run
@@ -191,7 +193,19 @@ class Client:
         chosen = filter_of(
             status, workflow, label, text, *started, parent, *ended, failure, continued, children, arguments
         )
-        return Listing(partial(self._engine.list_runs, chosen), limit, cursor)
+        return Listing(partial(self._engine.list_runs, self._in_real_time(chosen)), limit, cursor)
+
+    def _in_real_time(self, chosen: Filter) -> Filter:
+        """Translate the bounds of a filter if a test has frozen the time."""
+        bounds: dict[str, Any] = {}
+        for name in ("started_after", "started_before", "ended_after", "ended_before"):
+            if isinstance(moment := getattr(chosen, name), datetime):
+                bounds[name] = self._real_bound(moment, is_lower=name.endswith("after"))
+        return replace(chosen, **bounds)
+
+    def _real_bound(self, moment: datetime, *, is_lower: bool = False) -> datetime:
+        clock = getattr(self._engine, "clock", None)  # no part of `Engine`, so a user's own engine may lack it
+        return moment if clock is None else real_bound(moment, clock, is_lower=is_lower)
 
     def requests(
         self,
@@ -354,7 +368,7 @@ class Client:
     async def _steer(self, command: c.Steering, filter: dict[str, Any]) -> list[BulkResult]:
         limit, cursor = filter.pop("limit", None), filter.pop("cursor", None)
         reject_empty(filter)
-        runs = await Selector(self._engine, command, filter_of(**filter)).all(limit, cursor)
+        runs = await Selector(self._engine, command, self._in_real_time(filter_of(**filter))).all(limit, cursor)
         return [result async for result in steer(self._engine, [run.id for run in runs], command, runs)]
 
     # ----------------------------------------------------------------- pauses
@@ -415,6 +429,8 @@ class Client:
             label: only runs with these labels, as in `runs`.
             started: also the runs that their code, steps and callbacks started, if those ended before that time too.
         """
+        if isinstance(older_than, datetime):
+            older_than = self._real_bound(older_than)
         pruned = await self._prune(older_than, workflow, label, started)
         for left in pruned.remaining:
             logging.getLogger("osprotocol").log(logging.WARNING if label else logging.INFO, "prune: %s", left)
@@ -480,11 +496,11 @@ class Client:
             columns: the number of time buckets in which each reason is counted, from 1 to `PAGE_SIZE`.
             **filter: the filters of `runs`, except `text` and `arguments`.
         """
-        return await self._engine.failures(filter_of(**filter), columns)
+        return await self._engine.failures(self._in_real_time(filter_of(**filter)), columns)
 
     async def histogram(self, *, columns: int = COLUMNS, **filter: Any) -> Histogram:
         """Count ended runs per time bucket, by default over the last 24 hours. Takes the arguments of `failures`."""
-        return await self._engine.histogram(filter_of(**filter), columns)
+        return await self._engine.histogram(self._in_real_time(filter_of(**filter)), columns)
 
     async def workers(self) -> list[WorkerInfo]:
         """List running and stopped workers, newest first."""

@@ -2,6 +2,7 @@
 
 Instants are integer microseconds since 1970-01-01 UTC; durations are integer microseconds unless a name says otherwise.
 The time is real even under freezegun and time-machine: timers must fire, and other processes share the database.
+`frozen_time.py` translates between it and the time that the user's code sees.
 """
 
 from __future__ import annotations
@@ -81,6 +82,19 @@ class _SystemTimer:
         if self._handle is not None:
             self._handle.cancel()
             self._handle = None
+
+
+def frozen_now(clock: Clock) -> int | None:
+    """The instant that freezegun or time-machine shows the user's code; None without them, and for a virtual clock."""
+    if not isinstance(clock, SystemClock):
+        return None
+    if getattr(sys.modules.get("freezegun.api"), "freeze_factories", None):
+        # Not `time.time_ns`, which freezegun rounds, and leaves real near the start of a thread.
+        with suppress(IndexError):  # another thread has just ended the freeze
+            return from_datetime(sys.modules["freezegun.api"].get_current_time().replace(tzinfo=UTC))
+    if getattr(sys.modules.get("time_machine"), "traveller_stack", None):
+        return from_datetime(datetime.now(UTC))
+    return None
 
 
 def monotonic_s() -> float:

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock, SystemClock, monotonic_s, to_datetime
+from osprotocol._foundation.frozen_time import for_server
 from osprotocol._foundation.ids import Ids, check_name
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._http import bodies
@@ -118,7 +119,7 @@ class HttpEngine:
         self.calls = Calls(address, token, ids or Ids())
         self.stream = Stream(self.calls, self._is_interested, self._on_message, self._on_open, self._ring)
         self.watches = Watches(self.calls, self.stream.ensure)
-        self._clock = clock or SystemClock()
+        self.clock = clock or SystemClock()
         self.notices = Alerts()
         self._workflows: list[WorkflowInfo] = []
         self._logs = RecentLogs()
@@ -236,6 +237,9 @@ class HttpEngine:
 
     async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
         """Post a start, in a step or callback with the starters of its run."""
+        if options is not None and (options.start_at or options.expires):
+            start_at = for_server(options.start_at, self.clock)
+            options = replace(options, start_at=start_at, expires=for_server(options.expires, self.clock))
         given, inherited = options or no_options(), inherited_starters()
         if not inherited:
             return await post(options)
@@ -495,7 +499,7 @@ class HttpEngine:
     @_asking
     async def prune_and_report(self, older_than: datetime | timedelta, only: Filter, started: bool) -> Removed:
         if isinstance(older_than, timedelta):
-            older_than = to_datetime(self._clock.now()) - older_than
+            older_than = to_datetime(self.clock.now()) - older_than
         body = PruneBody(
             older_than=older_than, workflow=only.workflow, labels=dict(only.labels) or None, started=started or None
         )

@@ -14,6 +14,7 @@ from functools import wraps
 from typing import Any, NamedTuple, TypedDict
 
 from osprotocol._foundation import limits
+from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.retry_after import delay_us_of
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.call_sites import called
@@ -374,7 +375,7 @@ async def as_step(
         try:
             return await (body() if sharing is None else sharing.watched(body))
         except Exception as error:
-            if attempt is not None and (delay := delay_us_of(error, attempt.worker.clock.now())):
+            if attempt is not None and (delay := delay_us_of(error, shown_now(attempt.worker.clock))):
                 vars(error)[NOT_BEFORE] = delay
             raise
 

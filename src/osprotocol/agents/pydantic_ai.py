@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from osprotocol._foundation.extras import require_extra
+from osprotocol._foundation.frozen_time import shown_now
 
 require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
@@ -189,7 +190,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
 
     async def get_run_start_time(self, run_id: str) -> datetime | None:
         async def now() -> int:
-            return SystemClock().now()
+            return shown_now(SystemClock())
 
         return to_datetime(await as_step(f"{self.name}.started", run_id, now)) if self.in_durable_context else None
 

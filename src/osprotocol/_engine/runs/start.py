@@ -14,7 +14,8 @@ from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.retry_fork import retry_child
-from osprotocol._foundation.clock import US_PER_MS, Clock, from_datetime
+from osprotocol._foundation.clock import US_PER_MS, Clock
+from osprotocol._foundation.frozen_time import real_instant
 from osprotocol._foundation.ids import Ids, derived_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
@@ -126,7 +127,9 @@ class StartCommands:
         )
 
     def _instant(self, moment: datetime | timedelta) -> int:
-        return self._clock.now() + moment // _US if isinstance(moment, timedelta) else from_datetime(moment)
+        if isinstance(moment, timedelta):
+            return self._clock.now() + moment // _US
+        return real_instant(moment, self._clock)
 
 
 def start_child(

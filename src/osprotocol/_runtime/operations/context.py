@@ -13,6 +13,7 @@ from osprotocol import _compat
 from osprotocol._definition.options import approval_config
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
+from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
@@ -338,7 +339,7 @@ class EmbeddedContext(Context):
     def now(self) -> datetime:
         attempt = self._attempt
         position, key = self._draw(called("ctx.now"), "now")
-        now = recorded_value(attempt, position, "now", lambda: str(attempt.worker.clock.now()), key)
+        now = recorded_value(attempt, position, "now", lambda: str(shown_now(attempt.worker.clock)), key)
         return to_datetime(int(now))
 
     def _draw(self, call: Call, kind: str) -> tuple[str, str]:
