@@ -17,11 +17,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from osprotocol import Context, Retry, RunStatus, TerminalError, connect, step, workflow
-from osprotocol.errors import OSProtocolError, RunFailedError, StepFailedError
+from osprotocol.errors import OSProtocolError, RunFailedError, StepFailedError, StepTimedOutError
 
 SOURCE = Path(__file__).resolve().parent.parent / "src"
 MOST_FILES = 10_000
 FILES_AT_ONCE = 8
+RETRIES = 2
 LABEL_CHARACTERS = 256
 
 
@@ -69,7 +70,7 @@ def list_files(folder: str) -> list[str]:
 
 
 # A file that is locked or about to be replaced is worth another try; a file that is no text never becomes one.
-@step(retry=Retry(attempts=2, delay_ms=50, backoff="exponential"))
+@step(retry=Retry(attempts=RETRIES, delay_ms=50, backoff="exponential"), timeout=60)
 def analyse(path: str) -> FileFacts:
     data = Path(path).read_bytes()
     try:
@@ -94,6 +95,8 @@ async def analyse_folder(ctx: Context, folder: str) -> Report:
             facts.append(outcome)
         elif isinstance(outcome, StepFailedError):
             failures.append(Failure(name, outcome.attempts, f"{outcome.error_type}: {outcome.message}"))
+        elif isinstance(outcome, StepTimedOutError):
+            failures.append(Failure(name, RETRIES + 1, "timed out"))
         else:
             raise outcome
     ctx.report_progress(len(names), len(names), f"{len(failures)} failed")
