@@ -259,6 +259,7 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "timer": lambda story: c.TimerDue(),
     "worker died": lambda story: c.WorkerDied(WORKER, story.now, 1_000),
     "other code": lambda story: c.Reconsider("b"),
+    "children paused": lambda story: c.CorrectClock(are_children_paused=True),
     "message for new code": lambda story: c.WakeForNewCode(),
     "child ended": lambda story: c.ChildChanged("child1", "1", "moving", "ended"),
     "child waits": lambda story: c.ChildChanged("child1", "1", "moving", "waiting"),

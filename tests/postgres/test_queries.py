@@ -96,7 +96,7 @@ def test_the_tables_have_the_same_columns(store: Store) -> None:
 def test_the_schema_is_in_front_of_each_table() -> None:
     """Nothing depends on a search path, which poolers share among their clients."""
     text = Queries("mine")["forget_workers"]
-    assert text.count('"mine".') == 3
+    assert text.count('"mine".') == 4
     assert read_address("postgresql://h/db?schema=mine&sslmode=require").url == "postgresql://h/db?sslmode=require"
 
 

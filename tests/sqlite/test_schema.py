@@ -73,6 +73,7 @@ ALLOWED_SCANS = {
     "forget_orphaned_deliveries": "what webhooks have yet to get or have given up, once for each prune",
     "closed_between": "for an export, in a thread",
     "code_of_workers": "a table of processes, when workers come or go",
+    "worker_history": "a table of processes, at each join and when a parent seems to time out",
     "schedules_set_by": "all schedules, when workers come or go",
     "all_users": "people of one server",
     "all_devices": "of the people of one server",

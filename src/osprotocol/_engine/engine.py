@@ -220,6 +220,7 @@ class EmbeddedEngine:
         for state in group.doubtful:
             self.worker.release_claim(state)
         self.worker.claimer.on_commit(group)
+        self.worker.parent_clocks.on_commit(group.changes)
         self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
         self.reporter.on_changes(group.changes, self.worker.errors_by_run)

@@ -33,6 +33,7 @@ def continue_with(transition: Transition, command: ContinueWith) -> None:
         attempt_at=transition.now,
         active_us=0,
         active_since=None,
+        active_periods=None,
         timed_out=False,
         deaths=0,
         retrying=None,

@@ -11,6 +11,7 @@ from osprotocol._lifecycle.eligibility import Eligibility
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.policy import Quota
 from osprotocol.protocol.approval import Channel
+from osprotocol.protocol.timeout import Timeout
 
 
 class Entry(NamedTuple):
@@ -45,11 +46,15 @@ class FailedTry(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A worker takes the run to execute it; `code` says which code that is, and `edition` also its source."""
+    """A worker takes the run to execute it; `code` says which code that is, and `edition` also its source.
+
+    `timeout` is the one that this code declares.
+    """
 
     owner: int
     code: str = ""
     edition: str = ""
+    timeout: Timeout | None = None
 
 
 class Start(NamedTuple):
@@ -83,6 +88,9 @@ class Start(NamedTuple):
     expires_at: int | None = None
     keep_us: int | None = None
     started_in: str | None = None
+    has_declared_timeout: bool | None = None
+    has_timed_ancestor: bool | None = None
+    start_functions: str | None = None
     former_input: bytes | None = None  # with its sets unsorted, as an existing run with its key may have it
     former_line: str | None = None  # likewise, as the runs that it shares its own limit with may have it
 
@@ -413,6 +421,16 @@ class WorkerDied(NamedTuple):
     was_stopping: bool = False
 
 
+class CorrectClock(NamedTuple):
+    """What the timeout of a parent depends on, and its own row does not show.
+
+    `downtimes` are the periods in which it had no worker, each with its beginning and its end.
+    """
+
+    are_children_paused: bool
+    downtimes: tuple[tuple[int, int], ...] = ()
+
+
 class Reconsider(NamedTuple):
     """Code came that has not tried to go on with a run that no code fitted so far."""
 
@@ -516,6 +534,7 @@ Command = (
     | Deliver
     | TimerDue
     | WorkerDied
+    | CorrectClock
     | Reconsider
     | WakeForNewCode
     | ChildChanged

@@ -127,6 +127,20 @@ def with_quota(text: str, quota: Quota) -> str:
     return text_of(parse_policy(text)._replace(**quota._asdict()))
 
 
+def with_longer_timeout(text: str, declared: Timeout | None) -> str:
+    """The stored options of a run with the timeout that its workflow declares now, as far as that gives it more time.
+
+    No timeout is the longest. The wall clock counts more than the active one, so a run never changes to it.
+    """
+    policy = parse_policy(text)
+    if declared is None:
+        return text_of(policy._replace(timeout_ms=None))
+    if policy.timeout_ms is None or declared.ms < policy.timeout_ms:
+        return text
+    clock = "active" if declared.clock == "active" else policy.timeout_clock
+    return text_of(policy._replace(timeout_ms=declared.ms, timeout_clock=clock))
+
+
 def backoff_us(n: int, delay_ms: int, backoff: str, max_delay_ms: int | None, jitter: float, fraction: float) -> int:
     """Microseconds before retry `n` (from 1); `fraction`, from 0 to 1, is the randomness that jitter uses."""
     if backoff == "linear":

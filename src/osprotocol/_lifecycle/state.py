@@ -100,6 +100,11 @@ class RunState:
         keep_us: how long after its end workers delete it.
         retrying: its last failed try, until it gets past that; see `retries`.
         started_in: id of the run whose code, step or callback started it. The deletion of that run changes the column.
+        has_declared_timeout: its timeout is from its workflow's decorator. Releases up to 0.4.0 do not record that.
+        has_timed_ancestor: a run above it has a timeout on the active clock.
+        children_paused_at: since when all its moving children are paused, if a timeout depends on that.
+        active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock`.
+        start_functions: JSON of the names of the deciding functions that its start gave, such as ``should_retry``.
     """
 
     key: int = 0
@@ -169,6 +174,11 @@ class RunState:
     keep_us: int | None = None
     retrying: str | None = None
     started_in: str | None = None
+    has_declared_timeout: bool | None = None
+    has_timed_ancestor: bool | None = None
+    children_paused_at: int | None = None
+    active_periods: str | None = None
+    start_functions: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -287,6 +297,7 @@ _IMMUTABLE = frozenset(
     ("key", "id", "workflow", "version", "judged", "parent", "parent_id", "position", "depth", "labels")
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
 _IMMUTABLE |= {"queue", "expires_at", "keep_us", "started_in"}
+_IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """What a change may leave different."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._lifecycle.active_clock import update_active_clock
 from osprotocol._lifecycle.commands import Cancel, ChildChanged
 from osprotocol._lifecycle.holds import STORED_HOLDS, hold_on
 from osprotocol._lifecycle.policy import Policy, parse_policy
@@ -171,7 +172,7 @@ class Transition:
         status = state.status if state.ended_at is not None else _status(state, held)
         if status is not state.status:
             self._record_status(status)
-        _update_active_clock(state, status, self.now)
+        update_active_clock(state, self.before, status, self.now)
         state.status = status
         state.event += len(self.events)
         if state.ended_at is not None or state.owner is not None or not _is_ready(state, held):
@@ -217,29 +218,6 @@ def _status(state: RunState, held: bool) -> RunStatus:
     if state.open_requests or state.pause_settled_at is not None or state.children_waiting:
         return RunStatus.AWAITING
     return RunStatus.IN_PROGRESS
-
-
-def _update_active_clock(state: RunState, status: RunStatus, now: int) -> None:
-    """Start or stop the active clock, which measures the attempt's running time."""
-    counting = (
-        status is RunStatus.IN_PROGRESS
-        and state.attempt_at is not None
-        and not (state.owner is None and state.wake)
-        and state.pause_settled_at is None
-    )
-    if state.active_since is None:
-        if counting:
-            state.active_since = now
-    elif not counting:  # `stop_active_clock`, inlined: every run passes here
-        state.active_us += max(0, now - state.active_since)
-        state.active_since = None
-
-
-def stop_active_clock(state: RunState, at: int) -> None:
-    """Stop the active clock as of that instant, if it is running."""
-    if state.active_since is not None:
-        state.active_us += max(0, at - state.active_since)
-        state.active_since = None
 
 
 def _is_ready(state: RunState, held: bool) -> bool:

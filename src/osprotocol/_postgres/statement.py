@@ -46,12 +46,13 @@ _RARE = (
     *("cancel", "cancel_at", "cancel_deadline", "cancel_by", "cancel_reason", "successor", "error", "policy"),
     *("progress_current", "progress_total", "progress_message", "line", "placed_at", "limit_source", "chapter"),
     *("children_moving", "children_waiting", "deaths", "trace_context", "format", "abandoned_step", "retrying"),
+    *("children_paused_at", "active_periods"),
 )
 """Columns of runs that most commits leave alone. Each column that is sent costs both sides about as much as a row."""
 _OPTIONAL = (
     *(column for column in _RARE if getattr(RunState(), column) is None),
     *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
-    "started_in",
+    *("started_in", "has_declared_timeout", "has_timed_ancestor", "start_functions"),
 )
 """Columns that are null in most new runs."""
 _rare_of, _optional_of = reader_of(_RARE), reader_of(_OPTIONAL)

@@ -30,6 +30,7 @@ class Definition(NamedTuple):
         is_target: the worker has selected it, or all workflows.
         module: where it is defined; empty for an earlier release.
         source: its code together with a digest of its source, if it has a version; see `edition`.
+        has_callbacks: its decorator has functions. An earlier release does not say, so it may.
     """
 
     code: str
@@ -41,6 +42,7 @@ class Definition(NamedTuple):
     is_target: bool = False
     module: str = ""
     source: str = ""
+    has_callbacks: bool = True
 
     @property
     def edition(self) -> str:
@@ -66,6 +68,13 @@ class Peer(NamedTuple):
         if self.queues is None and self.format > FIRST_FORMAT:
             return workflow in known_in(self.accepts)
         return workflow in known_in(self.accepts) and queue in queues_in(self.queues, self.accepts)
+
+    def calls_back(self, run: RunState) -> bool:
+        """Whether it calls the callbacks of a run's workflow: it has them, and the run's queue."""
+        _, definitions = definitions_in(self.workflows, self.accepts)
+        if run.queue is not None:
+            definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
+        return run.workflow in definitions and definitions[run.workflow].has_callbacks
 
     def takes_runs(self, now: int) -> bool:
         """Whether it claims runs: it is not stopping, its event loop turns, and it has threads."""

@@ -33,6 +33,10 @@ IN_PAST_CHAPTER = """EXISTS (
   WHERE p.key = r.parent AND p.chapter > 1 AND started.id < chapter.id
 )"""
 """Whether the child run ``r`` was started before the current chapter of its parent."""
+_IS_UNPAUSED_CHILD = """/* indexed */ (parent IS NOT NULL) AND ended_at IS NULL AND status <> 'awaiting'
+AND NOT (status = 'pending' AND pause_at IS NOT NULL)
+AND NOT (children_paused_at IS NOT NULL AND owner IS NULL AND ready_at IS NULL)"""
+"""Whether a child is moving, was not paused before it began, and does not only wait for paused children of its own."""
 AUDIT_COLUMNS = "id, at, by, via, action, run, request, detail, hash, (SELECT text FROM audit_texts WHERE id = a.id)"
 """The record ``a`` of the audit log, with its text."""
 
@@ -97,6 +101,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
         "{in_past_chapter}": IN_PAST_CHAPTER,
         "{ready_since}": _READY_SINCE,
         "{is_retrying}": IS_RETRYING,
+        "{is_unpaused_child}": _IS_UNPAUSED_CHILD,
         "{deaths}": DEATHS,
         "{place}": place,
         "{instr}": instr,
@@ -118,6 +123,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
     queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
     queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
+    queries |= read_queries("_store", "timeouts.sql")
     queries |= read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):

@@ -151,6 +151,7 @@ async def drop(engine: Any) -> None:
     """Take an embedded engine out of this process without any of its goodbyes."""
     engine.router.feed.stop()
     engine.timers.stop()
+    engine.callbacks.standby.stop()
     engine.worker.accepts = False
     engine._on_commit = engine.writer._on_commit = lambda group: None
     engine.writer._queue.clear()

@@ -112,6 +112,8 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
         queue=state.queue,
         keep_us=state.keep_us,
         started_in=state.started_in or state.parent_id,
+        has_declared_timeout=state.has_declared_timeout,
+        start_functions=state.start_functions,
     )
     transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}

@@ -19,6 +19,7 @@ from osprotocol._foundation.frozen_time import real_instant
 from osprotocol._foundation.ids import Ids, derived_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
+from osprotocol._lifecycle.active_clock import is_timed
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
 from osprotocol._lifecycle.labels import INHERITED, inherited
@@ -112,6 +113,8 @@ class StartCommands:
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
             trace_context=context and under(context),
             started_in=started_in,
+            has_declared_timeout=None if default.timeout is None else options.timeout is None,
+            start_functions=_deciding_functions(options, default) if options.retry or options.cancel else None,
             format=newer_format if any(_newer(options) + _newer_defaults(default)) else format,
         )
         if options.limit and "{" in (start.line or ""):  # under a workflow's limit, workers move the older runs
@@ -132,6 +135,16 @@ class StartCommands:
         return real_instant(moment, self._clock)
 
 
+def _deciding_functions(given: RunOptions, declared: RunOptions) -> str | None:
+    """Return JSON of the names of a start's functions that decide about its run, and that other workers lack."""
+    names = []
+    for option, name in (("retry", "should_retry"), ("cancel", "before_cancel")):
+        function = getattr(getattr(given, option), name, None)
+        if function is not None and function != getattr(getattr(declared, option), name, None):
+            names.append(name)
+    return encode(names) if names else None
+
+
 def start_child(
     transaction: Transaction, start: c.Start, parent: RunState, position: str, previous: Previous | None
 ) -> RunState:
@@ -143,6 +156,7 @@ def start_child(
         parent_id=parent.id,
         position=position,
         depth=parent.depth + 1,
+        has_timed_ancestor=is_timed(parent) or None,
         keep_us=None,  # it is deleted with its parent, whose replay or retry may need it
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
         line=admission.queue_of_child(

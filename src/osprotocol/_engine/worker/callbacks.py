@@ -16,8 +16,9 @@ from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._client.run_errors import failed_error
 from osprotocol._client.start_labels import callback_labels
 from osprotocol._engine.worker.log_capture import run_of_callback
+from osprotocol._engine.worker.standby import Standby
 from osprotocol._engine.worker.tasks import BackgroundTasks
-from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.clock import loop_s, monotonic_s
 from osprotocol._foundation.tasks import start_task
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
@@ -42,7 +43,7 @@ from osprotocol.workflow import Workflow, any_has_functions, known_workflows
 
 
 class Callbacks:
-    """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's in its queue."""
+    """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's on its workers."""
 
     def __init__(
         self, host: Host, tasks: BackgroundTasks, serves: Callable[[Workflow[..., Any], str | None], bool]
@@ -52,6 +53,7 @@ class Callbacks:
         self.options_by_run: dict[str, RunOptions] = {}
         """Options with functions, of runs that this process started."""
         self._serves = serves
+        self.standby = Standby(host)
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         self._runners: dict[str, asyncio.Task[None]] = {}
         self.off_the_loop: Callable[..., Awaitable[Any]] | None = None
@@ -74,10 +76,18 @@ class Callbacks:
                 if given is not None:
                     self._put(change.state.id, partial(self._call_for_event, given, False, change.state, event))
                 if defined is not None and _has_call(defined, event.status):
-                    self._put(change.state.id, partial(self._call_for_event, defined, True, change.state, event))
+                    self._put_declared(defined, change.state, event)
             if change.state.is_final and given is not None:
                 # Their last call is queued, and the run has no later events.
                 self.options_by_run.pop(change.state.id, None)
+
+    def _put_declared(self, options: RunOptions, state: RunState, event: Event) -> None:
+        call = partial(self._call_for_event, options, True, state, event)
+        is_worker = self._host.key is not None
+        if is_worker:
+            self._put(state.id, call)
+        else:
+            self._put(state.id, partial(self.standby.add, state, event, take=partial(self._put, state.id, call)))
 
     def _functions_of(self, workflow: Workflow[..., Any] | None, queue: str | None) -> RunOptions | None:
         is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow, queue)
@@ -99,9 +109,20 @@ class Callbacks:
             self.options_by_run[run_id] = options
 
     def function_of(self, attempt: Attempt, option: str, name: str) -> Callable[..., Any] | None:
-        """Return a function of a run's timeout, retry or cancel: that of its start, else that of its workflow."""
+        """Return a function of a run's timeout, retry or cancel: that of its start, else that of its workflow.
+
+        Ask only to call it: if the start gave one that this worker lacks, the run's log gets a warning.
+        """
         given, default = self.options_by_run.get(attempt.claim.id), attempt.claim.workflow.options
-        return getattr(getattr(given, option, None), name, None) or getattr(getattr(default, option), name, None)
+        of_start = getattr(getattr(given, option, None), name, None)
+        declared = getattr(getattr(default, option), name, None)
+        if of_start is None and name in decode(attempt.claim.state.start_functions or "[]"):
+            instead = "continues without it" if declared is None else "calls that of the workflow instead"
+            attempt.claim.warn_once(
+                f"this worker does not have the {name} that was passed to the run's start, and {instead}; "
+                f"declare it in the decorator, as in @workflow({option}={option.title()}({name}=...))"
+            )
+        return of_start or declared
 
     async def call_back(
         self, key: int, name: str, function: Callable[..., Any], *args: Any, run: RunState | None = None
@@ -159,10 +180,17 @@ class Callbacks:
 
     async def close(self, timeout_s: float) -> None:
         """Wait for the queued callbacks, and cancel those that remain at the timeout."""
-        if self._runners:
-            await asyncio.wait(list(self._runners.values()), timeout=timeout_s)
+        deadline_s = loop_s(self._host.loop) + timeout_s
+        await self._wait_for_runners(deadline_s)
+        await self.standby.close(deadline_s - loop_s(self._host.loop))
+        await self._wait_for_runners(deadline_s)  # those that no worker was left to call
+        self.standby.stop()
         for runner in self._runners.values():
             runner.cancel()
+
+    async def _wait_for_runners(self, deadline_s: float) -> None:
+        if self._runners:
+            await asyncio.wait(list(self._runners.values()), timeout=deadline_s - loop_s(self._host.loop))
 
     async def _run(self, run_id: str) -> None:
         queue = self._queues[run_id]

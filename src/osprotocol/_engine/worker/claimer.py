@@ -430,6 +430,7 @@ class Claimer:
                 read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
             workflow = known_workflows().get(state.workflow)
             code, edition = ("", "") if workflow is None else (workflow.code, workflow._edition)
+            timeout = None if workflow is None else workflow.options.timeout
             is_other_version = workflow is not None and state.version not in (None, workflow.version)
             if (is_other_version and self._has_matching_worker(transaction, state)) or (
                 self.other_codes and state.wake and new_code.is_woken_for_other(transaction, state, edition)
@@ -440,7 +441,7 @@ class Claimer:
                 return
             if admission.requeue_if_over_rate(transaction, key):
                 return
-            decision = transaction.apply(key, c.Claim(self._host.key, code, edition))
+            decision = transaction.apply(key, c.Claim(self._host.key, code, edition, timeout))
             if workflow is not None and (is_other_version or (workflow.version and state.epoch)):
                 new_code.log_move(transaction, decision.state, workflow.version, events)
         except FencedError:

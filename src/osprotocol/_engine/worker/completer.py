@@ -163,8 +163,8 @@ class Completer:
         self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
         call_back = partial(self._callbacks.call_back, attempt.claim.key, run=attempt.claim.state)
-        should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
-        if again and after_ms is None and should_retry is not None:
+        is_undecided = again and after_ms is None
+        if is_undecided and (should_retry := self._callbacks.function_of(attempt, "retry", "should_retry")) is not None:
             again = bool(await call_back("should_retry", should_retry, error))
         if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
             await call_back("on_retry", on_retry, error, attempt.claim.state.attempt)

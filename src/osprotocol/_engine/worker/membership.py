@@ -108,6 +108,7 @@ class Membership:
             raise
         publish_secrets(self._worker)
         self._worker.accepts = True
+        self._worker.parent_clocks.correct_all()
         self._worker.claimer.on_joined()
         self._worker.on_joined()
         reconsider(self._worker)
@@ -324,7 +325,8 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
     """Mark a worker as gone, and make its runs claimable. Returns their number."""
     was_stopping = bool(transaction.rows("stopping_worker", key))
     if transaction.rows("worker_status", key) == [("alive",)]:
-        transaction.execute("end_worker", key, "stopped" if was_stopping and status == "dead" else status)
+        ended_as = "stopped" if was_stopping and status == "dead" else status
+        transaction.execute("end_worker", key, ended_as, transaction.now)
     claimed = [state.key for state in transaction.states() if state.owner == key]
     # A worker that stops has deleted its own. Readers may still need those of runs that others have just ended.
     has_peers = status == "stopped" and transaction.rows("living_workers")

@@ -37,7 +37,17 @@ def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
     name, package = origin_of(workflow.function)
     module = f"{package}.{name.partition('.')[0]}".lstrip(".")
     codes, source = (workflow.code, workflow._input_code), workflow._edition if workflow.version else ""
-    return Definition(*codes, workflow.version, workflow.queue, is_served, schedule, is_target, module, source)
+    return Definition(
+        *codes,
+        workflow.version,
+        workflow.queue,
+        is_served,
+        schedule,
+        is_target,
+        module,
+        source,
+        workflow.options.has_functions,
+    )
 
 
 def columns_for(

@@ -15,15 +15,18 @@ from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.journal_loader import catch_up
 from osprotocol._engine.worker.logs import RunLogs
+from osprotocol._engine.worker.parent_clocks import ParentClocks
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.active_clock import may_count_downtime
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt
@@ -111,6 +114,7 @@ class Worker:
         self.claimer = Claimer(self, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claimer.on_ready, threads)
         self.processes = StepProcesses()
+        self.parent_clocks = ParentClocks(self)
         self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
         self.claimer.capacity.watch(concurrency)
         self.make_attempt: Callable[..., Attempt] = Attempt
@@ -347,7 +351,16 @@ class Worker:
         """Check the timeout of a run whose timer is due. Only the worker that owns a run decides on its timeout."""
         attempt = self.attempts.get(key)
         if attempt is not None and not attempt.claim.is_over:
-            self.tasks.spawn(self._completer.judge_timeout(attempt))
+            self.tasks.spawn(self._judge_timeout(attempt))
+
+    async def _judge_timeout(self, attempt: Attempt) -> None:
+        state = attempt.claim.state
+        due_at = timeout_at(state)
+        if due_at is not None and may_count_downtime(state):
+            is_due = due_at <= self.clock.now() and await self.parent_clocks.confirm_timeout(state.key)
+            if not is_due:
+                return
+        await self._completer.judge_timeout(attempt)
 
     # -------------------------------------------------------------- distribution
 
@@ -376,6 +389,7 @@ class Worker:
             was_paused = "queue" in attempt.gate.holds
             if self._check_pause(attempt) != was_paused:
                 attempt.pump()
+        self.parent_clocks.correct_all()
         self.left.clear()
         self.claimer.on_joined()
         self.tasks.spawn(self._refill_queues())

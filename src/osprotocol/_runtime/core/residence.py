@@ -85,9 +85,10 @@ class Residence:
         is_due = due is not None and due <= owner.clock.now()
         if (not gate.is_paused and (has_more or is_due)) or gate.holds == {"timeout"}:
             return  # the outcome or the timeout is handled as soon as the loop gets to it
+        may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
         if gate.holds & {"shutdown", "queue"}:
             self.park_now()
-        elif owner.linger_s > 0 or (state.cancel == "cancelling" and wake_at is not None):
+        elif may_linger or (state.cancel == "cancelling" and wake_at is not None):
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")

@@ -31,7 +31,8 @@
 -- large_uses    Which run has which of them; a message is a negative number. A value goes with its last use.
 -- hooks         Which event of a run the functions in its workflow's options were last called for: the process that raises
 --               the number calls them, so no two do.
--- workers       One row a process that works, or worked, here. It is alive while it holds its lock.
+-- workers       One row a process that works, or worked, here. It is alive while it holds its lock. `ended_at` is when
+--               it left, or when its runs were taken from it.
 -- deleted_starts
 --               When deleted runs began, for as long as that counts against the rate of their limit.
 -- joined_keys   The idempotency key of each start that joined another run, for as long as that run exists.
@@ -123,6 +124,11 @@ CREATE TABLE runs (
   keep_us INTEGER,
   retrying TEXT,
   started_in TEXT,
+  has_declared_timeout INTEGER,
+  has_timed_ancestor INTEGER,
+  children_paused_at INTEGER,
+  active_periods TEXT,
+  start_functions TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
@@ -152,6 +158,9 @@ CREATE INDEX runs_next ON runs (line, created_at - head_start, key)
 CREATE INDEX runs_starts ON runs (line, placed_at, started_at) WHERE line IS NOT NULL AND placed_at IS NOT NULL;
 -- Where a deadlock can begin.
 CREATE INDEX runs_holding ON runs (line) WHERE placed_at IS NOT NULL AND ended_at IS NULL AND children_moving > 0;
+-- Where a pause or downtime concerns a timeout.
+CREATE INDEX runs_timed_parents ON runs (key)
+  WHERE children_moving > 0 AND ended_at IS NULL AND (has_timed_ancestor = 1 OR policy LIKE '%"timeout_ms"%');
 -- How many runs ended when is counted in this index alone. Children, of which there may be thousands, are not in it.
 CREATE INDEX runs_ended ON runs (workflow, status, ended_at, successor, parent)
   WHERE ended_at IS NOT NULL AND parent IS NULL;
@@ -338,7 +347,8 @@ CREATE TABLE workers (
   stopped_at INTEGER,
   limits TEXT,
   format INTEGER NOT NULL DEFAULT 1,
-  queues TEXT
+  queues TEXT,
+  ended_at INTEGER
 ) STRICT;
 
 CREATE TABLE deleted_starts (

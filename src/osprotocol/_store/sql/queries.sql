@@ -136,7 +136,7 @@ UPDATE workers SET seen_at = ?2, stopped_at = ?2 WHERE key = ?1 AND status = 'al
 SELECT key FROM workers WHERE key = ? AND stopped_at IS NOT NULL;
 
 -- name: end_worker
-UPDATE workers SET status = ?2 WHERE key = ?1 AND status = 'alive';
+UPDATE workers SET status = ?2, ended_at = ?3 WHERE key = ?1 AND status = 'alive';
 
 -- name: living_workers
 SELECT key, id, seen_at, workflows, accepts, abandoned_threads, stopped_at, format, queues FROM workers
@@ -168,7 +168,8 @@ SELECT name FROM workers WHERE key = ?;
 
 -- name: forget_workers
 DELETE FROM workers WHERE status <> 'alive' AND key NOT IN (SELECT owner FROM runs WHERE owner IS NOT NULL)
-AND key NOT IN (SELECT key FROM workers ORDER BY key DESC LIMIT 100);
+AND key NOT IN (SELECT key FROM workers ORDER BY key DESC LIMIT 100)
+AND key NOT IN (SELECT key FROM workers WHERE ended_at IS NOT NULL ORDER BY ended_at DESC, key DESC LIMIT 100);
 
 -- name: logs_of_run
 SELECT id, at, level, message, attempt, step, fields, position FROM logs WHERE run = ? AND id > ? ORDER BY id LIMIT ?;
@@ -223,6 +224,9 @@ DELETE FROM logs WHERE run = ?;
 -- name: claim_hook
 INSERT INTO hooks (run, number) VALUES (?1, ?2) ON CONFLICT (run)
 DO UPDATE SET number = excluded.number WHERE hooks.number < excluded.number;
+
+-- name: claimed_hook
+SELECT coalesce((SELECT number FROM hooks WHERE run = ?1), 0) FROM runs WHERE key = ?1;
 
 -- name: delete_hook
 DELETE FROM hooks WHERE run = ?;

@@ -1,0 +1,142 @@
+"""`ParentClocks`: tells the active clocks of parents about paused children and downtime."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from osprotocol._engine.runs.downtime import Lifetime, downtimes_of, lifetimes_in, workers_for
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.active_clock import counted_downtime_us, is_timed
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._runtime.core.attempt import Host
+from osprotocol._runtime.versions import declared_queues
+from osprotocol._store.pauses import Pauses
+from osprotocol._store.queries import scalar
+from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
+from osprotocol.errors import EngineClosedError, StoreError
+
+_AT_ONCE = 250
+_RETRY_S = 0.2
+
+
+class ParentClocks:
+    """Sends `CorrectClock` to the runs that need it. A family without a plain timeout costs no query.
+
+    It reads a family after each commit that changed it, so of two concurrent commits, the later one sees both. A
+    correction is such a commit too, which takes a pause from the grandchildren up to the run with the timeout.
+
+    Survives a crash: each worker that joins corrects all parents.
+    """
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+
+    def on_commit(self, changes: dict[int, Change]) -> None:
+        """Correct the parents whose children this process may have paused, resumed, started or ended."""
+        keys: set[int] = set()
+        for key in changes:
+            state, events = changes[key]
+            is_timed_parent = state.children_moving and is_timed(state)
+            if not (is_timed_parent or state.has_timed_ancestor):
+                continue
+            if not _may_pause_or_resume(events):
+                continue
+            if is_timed_parent:
+                keys.add(key)
+            if state.has_timed_ancestor and state.parent is not None:
+                keys.add(state.parent)
+        if keys:
+            self._put(partial(_correct_some, keys=sorted(keys)))
+
+    def correct_all(self, after: int = 0) -> None:
+        """Correct all parents in batches, because this worker has joined, or the pauses have changed."""
+
+        def correct_batch(transaction: Transaction) -> list[int]:
+            keys = transaction.keys("timed_parents", after, _AT_ONCE)
+            if keys:
+                _correct_some(transaction, keys, lifetimes_in(transaction.rows("worker_history")))
+            return keys
+
+        def continue_after(keys: list[int]) -> None:
+            if len(keys) == _AT_ONCE:
+                self.correct_all(keys[-1])
+
+        self._put(correct_batch, continue_after)
+
+    async def confirm_timeout(self, key: int) -> bool:
+        """Take downtime off the clock of a parent that seems out of time, and return whether it still is.
+
+        The answer is also False while that depends on a worker that may have died. The run's timer then asks again.
+        """
+
+        def confirm(transaction: Transaction) -> bool:
+            transaction.expect("worker_history")
+            history, now = lifetimes_in(transaction.rows("worker_history")), transaction.now
+            _correct(transaction, key, history)
+            state = transaction.state(key)
+            workers = workers_for(state, history, transaction.state_if_any)
+            suspected = downtimes_of(workers, now, self._host.store.liveness.is_surely_alive)
+            due_at = timeout_at(state)
+            return due_at is not None and due_at + counted_downtime_us(state, suspected, now) <= now
+
+        with suppress(StoreError):  # the writer has logged it
+            return await self._host.writer.execute(confirm, is_pure=True)
+        return False
+
+    def _put(self, work: Callable[[Transaction], Any], then: Callable[[Any], None] = lambda _: None) -> None:
+        def done(operation: Operation) -> None:
+            if operation.error is None:
+                then(operation.result)
+            elif isinstance(operation.error, StoreError):  # the writer has logged it
+                self._host.loop.call_later(_RETRY_S, self._put, work, then)
+
+        with suppress(EngineClosedError):
+            self._host.writer.put(FunctionOperation(work, done))
+
+
+def _may_pause_or_resume(events: list[Event]) -> bool:
+    return any(event.status is not None or event.type.startswith(("run.", "child.")) for event in events)
+
+
+def _correct_some(transaction: Transaction, keys: list[int], history: Sequence[Lifetime] = ()) -> None:
+    def correct(transaction: Transaction, key: int) -> None:
+        with transaction.isolated(f"cannot correct the timeout of the run in row {key}"):
+            _correct(transaction, key, history)
+
+    transaction.for_each(correct, keys)
+
+
+def _correct(transaction: Transaction, key: int, history: Sequence[Lifetime]) -> None:
+    transaction.expect("pauses")
+    transaction.expect("any_unpaused_child", key)
+    state = transaction.state_if_any(key)
+    if state is None or state.is_final or not is_timed(state):
+        return
+    workers = workers_for(state, history, transaction.state_if_any)
+    downtimes = downtimes_of(workers, transaction.now, is_alive=lambda _: True)
+    are_paused = _are_children_paused(transaction, state)
+    were_paused = state.children_paused_at is not None
+    if are_paused != were_paused or counted_downtime_us(state, downtimes, transaction.now):
+        transaction.apply(key, c.CorrectClock(are_paused, downtimes))
+
+
+def _are_children_paused(transaction: Transaction, parent: RunState) -> bool:
+    """Return whether a run has moving children, and a pause holds each of them."""
+    if not parent.children_moving:
+        return False
+    if any(run.state.parent == parent.key and _may_pause_or_resume(run.events) for run in transaction.altered):
+        # Their rows are not written yet. They are read after this commit.
+        return parent.children_paused_at is not None
+    if not transaction.rows("any_unpaused_child", parent.key):
+        return True
+    pauses = Pauses(scalar(transaction.rows("pauses")))
+    if not pauses:
+        return False
+    transaction.expect("living_workers")
+    children = map(transaction.state, transaction.keys("unpaused_children", parent.key))
+    queue_by_workflow = declared_queues(transaction.rows("living_workers"))
+    return all(pauses.over(child, transaction.state_if_any, queue_by_workflow.get) for child in children)

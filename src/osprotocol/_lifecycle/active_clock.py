@@ -1,0 +1,124 @@
+"""The active clock: the time that a plain timeout counts.
+
+Most of what stops it is in the run's own state. A parent learns of two more things through `CorrectClock`: that its
+children are paused, and that it had no worker. Downtime is known only afterwards, so a parent keeps the periods that
+it has counted, and downtime is cut out of them. Doing that twice changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.state import RunState
+from osprotocol._values.json import decode, encode
+from osprotocol.protocol.run import RunStatus
+
+Period: TypeAlias = tuple[int, int]
+"""A beginning and an end."""
+_KEPT_PERIODS = 16
+"""Bounds a row. The longest are kept; the others count for good."""
+
+
+def has_plain_timeout(state: RunState) -> bool:
+    """Return whether a run has a timeout on the active clock."""
+    policy = parse_policy(state.policy)
+    return policy.timeout_ms is not None and policy.timeout_clock == "active"
+
+
+def is_timed(state: RunState) -> bool:
+    """Return whether a plain timeout depends on a run's children: its own, or that of a run above it."""
+    return bool(state.has_timed_ancestor) or has_plain_timeout(state)
+
+
+def may_count_downtime(state: RunState) -> bool:
+    """Return whether a run has a plain timeout, and has waited for children in this attempt."""
+    has_waited = state.children_moving > 0 or state.active_periods is not None
+    return has_waited and state.attempt_at is not None and has_plain_timeout(state)
+
+
+def update_active_clock(state: RunState, before: RunState | None, status: RunStatus, now: int) -> None:
+    """Start or stop the clock at the end of a transition."""
+    counting = (
+        status is RunStatus.IN_PROGRESS
+        and state.attempt_at is not None
+        and not (state.owner is None and state.wake)
+        and not (state.owner is None and state.children_paused_at)
+        and state.pause_settled_at is None
+    )
+    if state.active_since is None:
+        if counting:
+            state.active_since = now
+    elif counting:
+        return
+    elif state.policy == "{}" or state.ended_at is not None:  # `stop_active_clock`, inlined: every run passes here
+        state.active_us += max(0, now - state.active_since)
+        state.active_since = None
+    else:
+        stop_active_clock(state, now, before)
+
+
+def stop_active_clock(state: RunState, at: int, before: RunState | None = None) -> None:
+    """Stop the clock as of that instant, if it is running. `before` is the state in which it ran, if that differs."""
+    if state.active_since is None:
+        return
+    ran_in = before or state
+    if may_count_downtime(ran_in):
+        _keep(state, [*_kept_periods(state), *_running_period(ran_in, at)])
+    state.active_us += max(0, at - state.active_since)
+    state.active_since = None
+
+
+def counted_downtime_us(state: RunState, downtimes: Sequence[Period], now: int) -> int:
+    """Return how much of some downtimes the clock has counted."""
+    if not may_count_downtime(state):
+        return 0
+    periods = [*_kept_periods(state), *_running_period(state, now)]
+    return _total_us(periods) - _total_us(_without(periods, downtimes))
+
+
+def discount_downtime(state: RunState, downtimes: Sequence[Period], now: int) -> bool:
+    """Take downtimes off the clock, and return whether it had counted any. The end of the transition restarts it."""
+    counted_us = counted_downtime_us(state, downtimes, now)
+    if not counted_us:
+        return False
+    if not _only_sleeps(state):
+        stop_active_clock(state, now)
+    state.active_us = max(0, state.active_us - counted_us)
+    _keep(state, _without(_kept_periods(state), downtimes))
+    return True
+
+
+def _running_period(state: RunState, until: int) -> list[Period]:
+    if state.active_since is None or until <= state.active_since or _only_sleeps(state):
+        return []
+    return [(state.active_since, until)]
+
+
+def _only_sleeps(state: RunState) -> bool:
+    """Return whether a running clock measures a sleep or a delay, which passes without a worker as well."""
+    return state.owner is None and not state.children_moving
+
+
+def _kept_periods(state: RunState) -> list[Period]:
+    # A worker of an earlier release begins an attempt without clearing them.
+    began_at = state.attempt_at or 0
+    return [(since, until) for since, until in decode(state.active_periods or "[]") if since >= began_at]
+
+
+def _keep(state: RunState, periods: list[Period]) -> None:
+    longest = sorted(periods, key=lambda period: _total_us([period]))[-_KEPT_PERIODS:]
+    state.active_periods = encode(longest)
+
+
+def _without(periods: list[Period], downtimes: Sequence[Period]) -> list[Period]:
+    for down_at, up_at in downtimes:
+        earlier = [(since, min(until, down_at)) for since, until in periods if since < down_at]
+        later = [(max(since, up_at), until) for since, until in periods if until > up_at]
+        periods = earlier + later
+    return periods
+
+
+def _total_us(periods: list[Period]) -> int:
+    return sum(until - since for since, until in periods)
