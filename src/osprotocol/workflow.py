@@ -682,7 +682,7 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     if known is not None and _origin(known) != _origin(defined):
         raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
     # Now, not when somebody asks: by then the file may be that of the next deployment.
-    kinds = (Workflow, *Workflow.__subclasses__())
+    kinds: tuple[type, ...] = (Workflow, *Workflow.__subclasses__())
     defined._edition, defined._edition_by_former = editions_of(defined.function, defined.version, *kinds)
     defined.code = defined.version or defined._edition
     limit = defined.options.limit

@@ -285,7 +285,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         "child.ended": Sample("The child run is final.", _CHILD, {"name": "4", "data": {"runId": CHILD}}),
         "child.completed": Sample(
             "The workflow got the outcome of the child run.",
-            _CHILD | {"status, error, result": "how the child run ended"},
+            _CHILD | {"status, error, result": "how the child run ended", "reason": "if it was cancelled: why"},
             {
                 "key": "4",
                 "name": "build",

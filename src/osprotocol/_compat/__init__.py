@@ -431,6 +431,7 @@ async def raise_if_run_ended(error: errors.RequestClosedError, kind: str, engine
     if status.is_final:
         both = RequestClosedError(*error.args)
         both.command, both.status, both.advice = f"answer its {kind}", status.value, ""
+        both._addition = error._addition
         raise both from None
 
 

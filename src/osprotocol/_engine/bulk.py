@@ -22,6 +22,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
+from osprotocol._store import successors
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import Transaction
@@ -123,6 +124,8 @@ class BulkAction:
                     status = await verdict.wait() or status
                 message = None if status.is_final else CANCELLING
         except OSProtocolError as error:
+            if run.successor and isinstance(error, successors.REJECTIONS):
+                await successors.name_successor(self._worker.readers, error)
             return rejected(name, error)
         if isinstance(command, c.RetryRun):
             message = f"retried as run {new_id}"

@@ -51,7 +51,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._store import messages
+from osprotocol._store import messages, successors
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.published import read_state
@@ -367,15 +367,19 @@ class EmbeddedEngine:
         key = await self._key_of(run_id)
         request_id, who = getattr(command, "request_id", None), acting.get()
         rejections: list[Exception] = []
+        has_successor = False
         if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
             self.writer.expect_large()
 
         def do(transaction: Transaction) -> tuple[RunState, Any]:
+            nonlocal has_successor
             keyed_command = command
             rejections.clear()
             if isinstance(command, c.OpenRequest):
                 keyed_command = command._replace(key=transaction.next_request_key())
-            if not transaction.state(key).id.startswith(run_id):
+            run = transaction.state(key)
+            has_successor = run.successor is not None
+            if not run.id.startswith(run_id):
                 raise RunNotFoundError(run_id)  # it was deleted, and its key was reused
             try:
                 decision = transaction.apply(key, keyed_command, request_id, who)
@@ -387,7 +391,13 @@ class EmbeddedEngine:
                 rejections.append(decision.error)
             return decision.state, decision.reply
 
-        state, reply = await self.writer.execute(do, force_sync=isinstance(command, _SYNCED_COMMANDS), is_pure=True)
+        is_synced = isinstance(command, _SYNCED_COMMANDS)
+        try:
+            state, reply = await self.writer.execute(do, force_sync=is_synced, is_pure=True)
+        except successors.REJECTIONS as error:
+            if has_successor:
+                await successors.name_successor(self.readers, error)
+            raise
         if rejections:
             raise rejections[0]
         if isinstance(reply, RequestState):

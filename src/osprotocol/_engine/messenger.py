@@ -17,7 +17,7 @@ from osprotocol._lifecycle.calls import ANSWERED, is_answer_to
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._store import message_scope, messages
+from osprotocol._store import message_scope, messages, successors
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
@@ -166,7 +166,7 @@ class Messenger:
                 was_read = not await self.writer.execute(withdraw, force_sync=True, is_pure=True)
                 break
         if state.is_final:
-            retry = await self.readers.read_small(lambda reader: messages.note_on_retry(reader.query, state), ())
+            retry = await self.readers.read_small(lambda reader: successors.note_on_successor(reader.query, state), ())
             raise CallError(run_id, call.name, "ended", f"the run has ended as {state.status.value}{retry}", was_read)
         raise CallError(run_id, call.name, "timeout", f"timed out while the run is {state.status.value}", was_read)
 

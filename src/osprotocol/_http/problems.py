@@ -29,10 +29,13 @@ def error_of(problem: Any, where: str) -> OSProtocolError:
     if kind is not None:
         try:
             error = kind(*_as_given(_known(kind, facts) if isinstance(facts, list) else []))
-            str(error)  # facts of another version may fit the constructor and not the text
+            text = str(error)  # facts of another version may fit the constructor and not the text
         except (TypeError, ValueError, AttributeError, LookupError):
             pass
         else:
+            detail = str(problem.get("detail"))
+            if detail.startswith(f"{text}; "):  # the server knows more than the facts, such as the run's successor
+                error._addition += detail.removeprefix(text)
             return error
     return EngineError(where, str(problem.get("detail") or problem.get("title") or "the server answered with an error"))
 

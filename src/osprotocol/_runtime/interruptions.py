@@ -16,6 +16,7 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.marks import take_marks
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
+from osprotocol.errors import _prices
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.workflow import Workflow
 
@@ -23,7 +24,7 @@ CRASH = "osprotocol crash"
 """The name under which a person accepts changed code after a crash."""
 EXCUSED = (
     "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
-    "the run continues, so if an edit has moved the interrupted step, that runs again with another idempotency key"
+    f"the run continues, but {_prices.ACCEPT_AFTER_CRASH}"
 )
 
 

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Iterator
 
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
@@ -12,7 +11,7 @@ from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.value_formats import format_of
-from osprotocol._store import decisions
+from osprotocol._store import decisions, successors
 from osprotocol._store.message_scope import Scope, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
@@ -92,8 +91,9 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
     if state.is_final:
         if _is_repetition(transaction, state, message):
             return 0  # the first one may have ended the run
-        status, retry = state.status.value, note_on_retry(transaction.rows, state)
-        raise InvalidTransitionError(state.id, "receive a message", status, retry and f"it is {status}{retry}")
+        error = InvalidTransitionError(state.id, "receive a message", state.status.value)
+        successors.add_note(error, successors.note_on_successor(transaction.rows, state))
+        raise error
     waiting = [one for one in state.requests if one.is_open and one.topic == topic_of(message.name, message.key)]
     problems = [_problems(one, message.value) for one in waiting]
     if problems and all(problems):
@@ -104,15 +104,6 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
     if not received and (format := format_of(expanded(message.value))) > state.format:
         transaction.apply(key, c.RequireFormat(None, format))  # an older worker would deliver it to itself
     return received
-
-
-def note_on_retry(rows: Callable[..., list[tuple[Any, ...]]], state: RunState) -> str:
-    """Return the end of an error's text that names the newest retry of a run; empty if it has none."""
-    chain = [state.id]
-    for _, run_id, text in sorted(rows("runs_from_seed", state.seed)) if state.successor is not None else ():
-        if (origin := decode(text))["kind"] == "retry" and origin["runId"] in chain:
-            chain.append(run_id)
-    return f"; it was retried as run {chain[-1]}" if chain[1:] else ""
 
 
 def send_call(

@@ -24,6 +24,7 @@ from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
+from osprotocol.errors import _prices
 
 MARK = "backup"
 """The setting that marks a database as a backup, until its unfinished runs have been held."""
@@ -115,7 +116,8 @@ def hold_tick(transaction: Transaction, key: int, tick: int, period: Period | No
 def _hold(transaction: Transaction, key: int, marker: Period, doubt: str) -> None:
     source, at = marker["of"], to_iso(marker["at"])
     prompt = (
-        f"This database is a backup of {source}, made {at}. {doubt}. Answer 'retry' to continue the run, or cancel it."
+        f"This database is a backup of {source}, made {at}. {doubt}. "
+        f"Answer 'retry' to continue the run ({_prices.CONTINUE}), or cancel it."
     )
     payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
     seen = shown_digest(prompt, payload)

@@ -155,8 +155,13 @@ async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
             flush_output()
 
 
-def command(name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | None = None) -> Callable[[F], F]:
-    """Register a function, sync or async, as the command `name`. Its first parameter is the `Session`."""
+def command(
+    name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | None = None, price: str = ""
+) -> Callable[[F], F]:
+    """Register a function, sync or async, as the command `name`. Its first parameter is the `Session`.
+
+    The `price` of a remedy ends its help.
+    """
 
     def decorate(function: F) -> F:
         declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
@@ -185,6 +190,8 @@ def command(name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | 
         invoke.__signature__ = signature  # type: ignore[attr-defined]
         invoke.__annotations__ = {name: one.annotation for name, one in signature.parameters.items()}
         del invoke.__wrapped__
+        if price:
+            invoke.__doc__ = f"{inspect.getdoc(function)}\n\n{price.capitalize()}."
         within.command(name, cls=kind or _Command)(invoke)
         return function
 

@@ -28,6 +28,8 @@ class OSProtocolError(Exception):
     """Where to find the rest of a truncated message: a template that is filled in with the error's attributes."""
     _verbatim: str = ""
     """Replaces the text, for a replay that must see the wording of an earlier release."""
+    _addition: str = ""
+    """Follows the text, and is never truncated: the price of a remedy, or the run that continues this one."""
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
@@ -43,10 +45,11 @@ class OSProtocolError(Exception):
         if self._verbatim:
             return self._verbatim
         line = " ".join(text.splitlines())
-        if len(line) <= limits.ERROR_CHARACTERS:
-            return line
+        room = limits.ERROR_CHARACTERS - len(self._addition)
+        if len(line) <= room:
+            return line + self._addition
         rest = f" ({self.rest.format_map(vars(self))})" if self.rest else ""
-        return f"{line[: limits.ERROR_CHARACTERS - len(rest) - 1]}…{rest}"
+        return f"{line[: room - len(rest) - 1]}…{rest}{self._addition}"
 
     def __str__(self) -> str:
         if self._text:

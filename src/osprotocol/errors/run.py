@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from osprotocol.errors import _prices
 from osprotocol.errors.root import OSProtocolError
 
 
@@ -80,6 +81,7 @@ class AlreadyRetriedError(RunError):
         "run {run_id} already continues as run {successor}; if that run failed too, retry it instead. "
         "To retry run {run_id} anyway, use retry(again=True) or 'osp retry {run_id} --again'"
     )
+    _addition = f"; {_prices.RETRY_AGAIN}"
 
     def __init__(self, run_id: str, successor: str) -> None:
         super().__init__(run_id, successor)
@@ -93,6 +95,7 @@ class IdempotencyConflictError(RunError):
     """
 
     code = "idempotency-conflict"
+    _addition = f" ({_prices.ANOTHER_KEY})"
 
     def __init__(self, run_id: str, workflow: str, key: str, problem: str = "") -> None:
         super().__init__(run_id, workflow, key, problem)
@@ -196,6 +199,8 @@ class ChildFailedError(RunError):
     """A child run did not complete; `run_id` is the child's."""
 
     code = "child-failed"
+    _cancel_reason: str | None = None
+    """None also if a release up to 0.4.0 recorded the cancel, so that a replay sees the texts that it saw."""
     rest = "the rest: osp logs {run_id}"
 
     def __init__(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from osprotocol.errors import _prices
 from osprotocol.errors.root import OSProtocolError
 
 _UNITS = ("_BYTES", "_CHARACTERS")
@@ -330,6 +331,7 @@ class DuplicateRequestError(UsageError):
     code = "duplicate-request"
     http_status = 409
     _text = "Idempotency-Key {key!r} {problem}; use a new key"
+    _addition = f" ({_prices.ANOTHER_KEY})"
 
     def __init__(self, key: str, problem: str = "was already used") -> None:
         super().__init__(key, problem)

@@ -337,6 +337,13 @@ def test_a_run_is_retried_a_second_time_only_on_purpose(osp: Osp) -> None:
     assert osp("retry", failed, "--again").code == 0
 
 
+@pytest.mark.parametrize("words", [["cancel"], ["pause"], ["approve"], ["respond", "retry"], ["retry", "--now"]])
+def test_an_action_on_a_retried_run_names_the_retry(osp: Osp, words: list[str]) -> None:
+    failed = osp("run", "flow.py:echo", "boom", "--json").json["id"]
+    new = osp("retry", failed).out.strip()
+    assert new in osp(words[0], failed, *words[1:]).err
+
+
 def test_all_that_failed_is_retried(osp: Osp) -> None:
     """Once: what another run continues is left out, unless that is asked for."""
     failed = [osp("run", "flow.py:echo", "boom", "--json").json["id"] for _ in range(2)]

@@ -47,6 +47,7 @@ _FILES = (
     "paused_queues",
     "holds",
     "cancel",
+    "remedies",
     "cleanup",
     "held_cleanup",
     "timeout",

@@ -20,7 +20,7 @@ from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import LogRow, Transaction, run_of_row
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
-from osprotocol.errors import InvalidTransitionError
+from osprotocol.errors import InvalidTransitionError, _prices
 from osprotocol.protocol.run import RunStatus
 
 Judge = Callable[[RequestState], bool]
@@ -124,7 +124,7 @@ class Review:
         if (child := self._transaction.find(run_id)) is not None:
             return not _was_stopped(child) and self.has_decisions(child)
         if self._transaction.rows("decision_of_deleted_run", run_id):
-            advice = "this child run cannot ask for its approval again; fork from an earlier step"
+            advice = f"this child run cannot ask for its approval again; fork from an earlier step ({_prices.FORK})"
             raise InvalidTransitionError(run_id, "fork", "deleted", advice)
         if run_id:  # otherwise a person gave the result
             self._warnings[f"child run {one.name} was deleted, so no approval in it is requested again"] = None

@@ -16,7 +16,7 @@ from osprotocol._runtime.replay import RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
 from osprotocol._values.redaction import hide, mark_of, redact
-from osprotocol.errors import InvalidValueError
+from osprotocol.errors import InvalidValueError, _prices
 from osprotocol.protocol.large import preview
 
 INPUT = "input"
@@ -27,8 +27,12 @@ _PROBLEMS = 5
 _EFFECTS = {
     INPUT: "to continue without these fields",
     RENAME: "to lose the stored value",
-    CRASH: "if the edit has neither moved nor replaced the step that comes next",
+    CRASH: (
+        f"if the edit has neither moved nor replaced the step that comes next ({_prices.ACCEPT_AFTER_CRASH}). "
+        "'osp respond REQUEST accept --alike' answers for all runs that have stopped in the same way"
+    ),
 }
+_USUAL_EFFECT = f"to use the recorded result ({_prices.ACCEPT})"
 
 
 class Conflict(NamedTuple):
@@ -76,7 +80,7 @@ class Difference(NamedTuple):
                 "or use ctx.now(), ctx.uuid() or ctx.random()"
             )
         if self.accept is not None:
-            advice += f"; or answer 'accept' {_EFFECTS.get(self.accept[0], 'to use the recorded result')}"
+            advice += f"; or answer 'accept' {_EFFECTS.get(self.accept[0], _USUAL_EFFECT)}"
         return ". ".join([self.text, "Nothing new was executed", advice, *advice_for((self,))]) + "."
 
     @property
@@ -133,7 +137,7 @@ def after_crash(position: str, asked: str, caller: Caller) -> Difference:
     """Describe the first call of changed code where a dead worker may have begun a step."""
     text = (
         f"At position {position}, a worker with other code was lost while it may have been executing a step. "
-        f"The code now has {asked} there, so that step could run again with another idempotency key"
+        f"The code now has {asked} there"
     )
     accept = CRASH, caller.workflow._edition
     return Difference(position, "a step that may have begun", asked, text, {"interrupted": True}, accept)

@@ -67,7 +67,10 @@ def lost_outcome(run_id: str) -> str:
 
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
     """Return the JSON of a child run's outcome, as its parent's journal records it."""
+    facts = {"runId": state.id, "status": state.status.value}
     if state.cancel_reason == WITHDRAWN:
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
-    head = encode({"runId": state.id, "status": state.status.value})
+    elif state.status is RunStatus.CANCELLED:
+        facts["reason"] = state.cancel_reason or "no reason given"
+    head = encode(facts)
     return with_last_field(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")

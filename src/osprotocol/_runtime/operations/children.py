@@ -410,6 +410,7 @@ def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
     if recorded is not None and child.is_first_release(recorded):
         first_release.restore_text(failure)
     failure.__cause__ = RecordedTraceback(error["traceback"]) if error.get("traceback") else None
+    failure._cancel_reason = outcome.get("reason")
     failure.__osp_position__ = position  # type: ignore[attr-defined]
     failure.__osp_terminal__ = is_decided(outcome)  # type: ignore[attr-defined]
     raise failure

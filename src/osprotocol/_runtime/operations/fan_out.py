@@ -200,6 +200,8 @@ def _short_repr(item: Any) -> str:
 
 
 def _summary(error: Exception) -> str:
+    if isinstance(error, ChildFailedError) and error._cancel_reason and not error.error_type:
+        return f"cancelled: {error._cancel_reason}"
     if isinstance(error, StepFailedError | ChildFailedError):
         return f"{error.error_type}: {error.message}"
     return summary_of(error)

@@ -21,7 +21,7 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
-from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError
+from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError, _prices
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
 
@@ -68,6 +68,9 @@ class _StartCall(RunCall):
         if outcome.type == "step.completed":
             return str(value)
         error = IdempotencyConflictError(*value["facts"])
+        # The code may pass the text to a step, so it is the same in every release.
+        error._addition = ""
+        error.add_note(_prices.ANOTHER_KEY)
         vars(error).update(__osp_position__=self.position, __osp_terminal__=False)
         raise error
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.errors import WorkflowDefinitionError, _prices
 
 CREATE: Final = """CREATE TABLE IF NOT EXISTS osp_receipts (
     key TEXT PRIMARY KEY,
@@ -59,7 +59,8 @@ class Receipt(NamedTuple):
             raise
         [(result,)] = execute(_REWRITE, {"key": self.key})
         if result is None:
-            raise self.misuse("an earlier try committed a part of its work; check its rows, then fork the run")
+            advice = f"check its rows, then fork the run ({_prices.FORK})"
+            raise self.misuse(f"an earlier try committed a part of its work; {advice}")
         return str(result)
 
     def complete(self, execute: Execute, value: Any) -> Any:

@@ -18,7 +18,7 @@ from osprotocol.cli.output import clean, say, to_json, write
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.client import Client, filter_of
-from osprotocol.errors import OSProtocolError
+from osprotocol.errors import OSProtocolError, _prices
 from osprotocol.execution import Execution
 from osprotocol.protocol.events import CANCELLING, BulkResult
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -126,11 +126,13 @@ async def delete(
         return await _apply_to_each(session, client, runs, act)
 
 
-@command("retry")
+@command("retry", price=_prices.RETRY)
 async def retry(
     session: Session,
     runs: RunIds = None,
-    again: Annotated[bool, typer.Option("--again", help="Retry a run that already continues as another run.")] = False,
+    again: Annotated[
+        bool, typer.Option("--again", help=f"Retry a run that already has a successor; {_prices.RETRY_AGAIN}.")
+    ] = False,
     by: By = None,
     *,
     chosen: RunFilter,
@@ -140,8 +142,8 @@ async def retry(
 ) -> ExitCode:
     """Retry failed or cancelled runs as new runs.
 
-    Completed steps are kept, and failed ones run again. Filters find only failed runs that do not already continue as
-    another run. For cancelled runs, use --status. 'osp failures' shows first how many runs failed, and why.
+    Filters find only failed runs that do not already continue as another run. For cancelled runs, use --status.
+    'osp failures' shows first how many runs failed, and why.
     """
     if now:
         if again or failure is not None or ended_since is not None:
@@ -156,7 +158,7 @@ async def retry(
     return await _steer(session, runs, chosen, c.RetryRun(by or "", again))
 
 
-@command("fork")
+@command("fork", price=_prices.FORK)
 async def fork(
     session: Session,
     run: RunId,

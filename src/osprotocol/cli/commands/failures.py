@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import shlex
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol.cli.commands.runs import EndedSince, ended
 from osprotocol.cli.output import clean, say, short, when
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command
 from osprotocol.cli.session import Session
-from osprotocol.protocol.failures import Failure
+from osprotocol.client import filter_of
+from osprotocol.errors import _prices
+from osprotocol.protocol.failures import COLUMNS, Failure
 
 _DEFAULT_PERIOD = "24h"
 _MAX_ERROR_CHARACTERS = 200
@@ -27,11 +30,13 @@ async def failures(
     """
     since = ended_since or _DEFAULT_PERIOD
     async with session.connect() as client:
-        found = await client.failures(workflow=workflow, label=label, **ended(None, since))
+        chosen = filter_of(workflow=workflow, label=label, **ended(None, since))
+        found = await engine_of(client).failures(chosen, COLUMNS)  # the client would take its time for a frozen one
     session.write_list(found.items, ("FAILURE", "RUNS", "LAST", "WORKFLOW", "ERROR"), _row, "no failures")
     if found.items and not session.json:
         first = found.items[0]
         retry = f"osp retry --failure {first.id} --ended-since {shlex.quote(clean(since))}"
+        say(_prices.RETRY)
         say(f"{found.runs} runs failed; to retry the {first.runs} of the first line: {retry}")
 
 

@@ -39,7 +39,7 @@ async def reassign(
     async with session.connect() as client:
         if request is not None:
             execution, found = await find(client, request)
-            request = (found or only_open(execution, ("approval", "input"))).id
+            request = (found or await only_open(execution, ("approval", "input"))).id
         results = await _reassign(client, old, new, request, reason)
     for one in results:
         text = f"{new} answers for {old}" if one.problem is None else f"not reassigned: {one.problem}"

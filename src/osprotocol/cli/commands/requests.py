@@ -7,7 +7,9 @@ from typing import Annotated, Any
 
 import typer
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol._lifecycle.holds import meant_by
+from osprotocol._store.successors import note_from_snapshots
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
 from osprotocol._text.request_search import has_words
@@ -23,7 +25,7 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.sources import text_of
 from osprotocol.cli.values import readers_mark, value_for
 from osprotocol.client import Client
-from osprotocol.errors import AmbiguousRequestError, RequestClosedError, RequestNotFoundError
+from osprotocol.errors import AmbiguousRequestError, RequestClosedError, RequestNotFoundError, _prices
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 
@@ -116,7 +118,7 @@ async def approve(
         execution, found = await find(client, request)
         changed = None
         if value:
-            found = found or only_open(execution, ("approval",))
+            found = found or await only_open(execution, ("approval",))
             changed = changed_payload(value, found, seen)
         request_id = found.id if found else None
         answered = await execution.approve(reason, value=changed, request_id=request_id, by=by, seen=seen)
@@ -150,7 +152,7 @@ async def delegate(
         session.write(delegated, f"{delegated.id}: {to} can answer for {by or client.person}")
 
 
-@command("respond")
+@command("respond", price=f"if you accept a recorded result, {_prices.ACCEPT}")
 async def respond(
     session: Session,
     request: RequestId,
@@ -171,7 +173,7 @@ async def respond(
     """
     async with session.connect() as client:
         execution, found = await find(client, request)
-        target = found or only_open(execution, ("input", "attention"), value)
+        target = found or await only_open(execution, ("input", "attention"), value)
         answer = await _read_answer(session, target, value)
         others = await _with_same_mismatch(client, target) if alike else []
         if alike and answer in ("accept", {"action": "accept"}):
@@ -201,14 +203,16 @@ def _mismatch_of(request: Request) -> tuple[object, ...] | None:
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
 
-def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
+async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
     """Return the run's only open request of these kinds. Raise if there is none, or more than one."""
     matching = [request for request in execution.requests if request.kind in kinds]
     if "attention" in kinds:
         meant = meant_by(answer, {one.id: one.payload for one in matching})
         matching = [one for one in matching if one.id in meant]
     if not matching:
-        raise RequestNotFoundError(execution.id, "", kinds[0])
+        error = RequestNotFoundError(execution.id, "", kinds[0])
+        error._addition = await note_from_snapshots(engine_of(execution), execution.snapshot)
+        raise error
     if len(matching) > 1:
         raise AmbiguousRequestError(execution.id, "", kinds[0], tuple(request.id for request in matching))
     return matching[0]

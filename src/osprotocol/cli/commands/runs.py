@@ -48,7 +48,7 @@ from osprotocol.cli.output import (
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import moment
-from osprotocol.client import Client
+from osprotocol.client import Client, filter_of
 from osprotocol.engine import Engine
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError
 from osprotocol.execution import Execution
@@ -142,7 +142,8 @@ async def _fetch_runs(client: Client, run_filter: RunFilter, limit: int | None) 
     cursor: str | None = None
     while True:
         size = limits.PAGE_SIZE if limit is None else min(limit - len(runs), limits.PAGE_SIZE)
-        page = await client.runs(**run_filter, limit=size, cursor=cursor)
+        # Not `client.runs`, which would take these real times for frozen ones.
+        page = await engine_of(client).list_runs(filter_of(**run_filter), size, cursor)
         runs += page.items
         cursor = page.next_cursor
         if cursor is None or len(runs) == limit:

@@ -20,7 +20,7 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
 from osprotocol.cli.values import duration, moment
 from osprotocol.client import Client
-from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError
+from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError, _prices
 from osprotocol.protocol.http import RunIds
 from osprotocol.protocol.schedule import ScheduleInfo
 
@@ -192,7 +192,7 @@ async def _change(session: Session, name: str, new_state: str, by: str | None) -
         say("a worker whose code declares it will store it again; remove schedule= from the decorator, or pause it")
 
 
-@command("backfill", schedules)
+@command("backfill", schedules, price=_prices.BACKFILL)
 async def schedule_backfill(
     session: Session,
     name: Name,

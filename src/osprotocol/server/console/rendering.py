@@ -21,7 +21,7 @@ from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
 from osprotocol._text.status import approvals_of, error_line, error_text, note_of, on_expiry, status_words
 from osprotocol._values.redaction import redact
-from osprotocol.errors import OSProtocolError
+from osprotocol.errors import OSProtocolError, _prices
 from osprotocol.protocol._queues import pauses_in
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunStatus
@@ -137,6 +137,7 @@ environment.globals.update(
     status_words=status_words,
     approvals_of=approvals_of,
     note_of=note_of,
+    prices=_prices,
     on_expiry=on_expiry,
     row_detail_of=row_detail_of,
     available_actions=available_actions,

@@ -18,6 +18,7 @@ from osprotocol._lifecycle.holds import meant_by
 from osprotocol._lifecycle.request_checks import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.schema import as_shown, problems_of
 from osprotocol._lifecycle.votes import check_not_decided
+from osprotocol._store import successors
 from osprotocol._values.annex import Annexed
 from osprotocol._values.attachments import detach, with_files
 from osprotocol._values.json import encode
@@ -158,7 +159,12 @@ async def _answered_on_run(
     run_id = (await here.engine.get(run_id)).run_id
 
     async def answer() -> Response:
-        return reply(await act(await _only_open(here, run_id, kinds, value)))
+        try:
+            request = await _only_open(here, run_id, kinds, value)
+        except successors.REJECTIONS as error:
+            await successors.name_successor(here.unscoped.engine.readers, error)
+            raise
+        return reply(await act(request))
 
     async def again(_: str | None) -> Response:
         own = [

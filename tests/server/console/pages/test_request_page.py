@@ -98,6 +98,17 @@ async def test_whoever_comes_second_is_told_who_decided() -> None:
         assert "bea rejected this. Your answer came too late and was not recorded." in answer.text
 
 
+async def test_an_answer_for_a_retried_run_names_the_retry() -> None:
+    async with world() as made:
+        request = await asked(made, "page-approve")
+        browser = await made.browser("approver")
+        page = (await browser.get(f"/requests/{request.id}")).text
+        run = await made.client.get(request.run_id)
+        await run.cancel(graceful=False)
+        retry = await run.retry()
+        assert f"retried as run {retry.id}" in (await send(browser, page, action_of(request), "approve")).text
+
+
 async def test_a_stale_form_is_refused_and_shows_the_new_state() -> None:
     """The question opened again with another revision while somebody read it; what was typed is kept."""
     async with world() as made:

@@ -139,14 +139,16 @@ async def _thanks(here: ScopedState, after: Request, came_from: str, only: Inbox
 def _in_words(error: OSProtocolError, now: Request, who: Principal) -> str:
     match error:
         case RequestClosedError() | VoteConflictError() if has_answered(who, now):
-            return f"{receipt(now, who.name)} before, maybe in another tab. This answer was not recorded."
+            return (
+                f"{receipt(now, who.name)} before, maybe in another tab. This answer was not recorded{error._addition}."
+            )
         case StaleRequestError():
             return (
                 "This request changed after you opened it, so your answer was not recorded. "
                 "Read the new version below, then answer again."
             )
         case RequestClosedError():
-            return f"{receipt(now, who.name)}. Your answer came too late and was not recorded."
+            return f"{receipt(now, who.name)}. Your answer came too late and was not recorded{error._addition}."
         case _:
             text = str(error).removeprefix(f"request {now.id}: ")
             return f"Your answer was not recorded: {text}."

@@ -1,0 +1,15 @@
+"""What each remedy repeats, skips or keeps. Every text that advises one takes its price from here."""
+
+from typing import Final
+
+RETRY: Final = "a retry keeps completed steps, and executes the others again, even if they have had their effect"
+RETRY_AGAIN: Final = "another retry may do the same work twice, with new idempotency keys"
+FORK: Final = (
+    "a fork executes all later steps again with new idempotency keys, even at_most_once ones, "
+    "and keeps the earlier ones, even if a cleanup has undone them"
+)
+ANOTHER_KEY: Final = "another key does all the work again, even what has finished under this one"
+ACCEPT: Final = "the call is then skipped, so any new arguments have no effect"
+ACCEPT_AFTER_CRASH: Final = "if an edit has moved the interrupted step, it runs again with another idempotency key"
+CONTINUE: Final = "steps without a recorded result then run, even if they have run before"
+BACKFILL: Final = "a backfill uses today's rule, so it repeats periods that ran at other times under an earlier one"
