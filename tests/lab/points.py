@@ -30,6 +30,7 @@ from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations import child_outcomes, children, steps
+from osprotocol._runtime.operations.step_try import Try
 from osprotocol._runtime.replay import Replay
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
@@ -69,7 +70,7 @@ CALLS = (
     Call("an attempt begins", Attempt, "start"),
     Call("an attempt has ended", Worker, "attempt_ended"),
     # Effects and records
-    Call("a step executes", steps, "_try"),
+    Call("a step executes", Try, "execute"),
     Call("a record is queued", Journal, "record"),
     Call("a command is queued", WriteBuffer, "send"),
     Call("a retry of a step is judged", steps, "_tries_again"),

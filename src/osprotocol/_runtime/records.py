@@ -10,13 +10,17 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import is_beside
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._values.json import decode
-from osprotocol.errors import CorruptDatabaseError
+from osprotocol.errors import CorruptDatabaseError, StepCrashedError, StepTimedOutError
 from osprotocol.protocol.events import STEPS_RUNNING
 
 WHOLE = 16
 """So many characters of a digest are of all arguments."""
 MARK = "~"
 """Ends the digests of a step's arguments, and begins those of its `Identity`. No release up to 62416b8 wrote it."""
+CUT_OFF = "cutOff"
+"""The field in which the failure of a step says whether its last try was cut off."""
+_CUT_OFF_CODES = (StepTimedOutError.code, StepCrashedError.code)
+"""The errors that stand for that field in the records of releases up to 0.4.0."""
 _PROMPT_CHARACTERS = 80
 _CALLS = ("step", "child")
 """Kinds of records that are reusable at any position."""
@@ -46,6 +50,7 @@ class Recorded:
         format: the newest that the worker knew which wrote its last record; the first if it was inherited.
         edition: as `code`, and also differs after an edit that keeps a workflow's version.
         borrowed: the record of another call, whose outcome a person has accepted for it in a retry.
+        is_unverified: it is a late result of a release up to 0.4.0, which also stored those of steps that gave up.
     """
 
     kind: str
@@ -61,6 +66,7 @@ class Recorded:
     format: int = FIRST_FORMAT
     edition: str | None = None
     borrowed: Recorded | None = None
+    is_unverified: bool = False
 
     @property
     def marked_digest(self) -> str | None:
@@ -120,6 +126,27 @@ class Recorded:
         """Whether it is a step or child run that was stopped because its caller no longer waited for it."""
         data = decode(self.last.value) if self.failure else {}
         return (data if self.kind == "step" else data.get("error") or {}).get("type") == "Withdrawn"
+
+    @property
+    def has_unknown_effect(self) -> bool:
+        """Whether it is an at-most-once step that failed because it was cut off, and may have had its effect."""
+        failure = self.failure if self.kind == "step" else None
+        if failure is None or not failure.get("terminal"):
+            return False
+        return bool(failure.get(CUT_OFF, self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES))
+
+    def put_in_doubt(self) -> None:
+        """Drop the failure of such a step, so that a person is asked for its outcome."""
+        self.begun = self.last._replace(type="step.started", value=None)
+        self.completed = None
+
+    @property
+    def reuse_warning(self) -> str:
+        """What a retry logs when it keeps a result that `is_unverified`."""
+        return (
+            f"{self.description} returned after its timeout or cancel under osprotocol 0.4.0 or earlier, and this "
+            f"retry keeps that result; if the step stops early when `cancelled` is set, check that its work is complete"
+        )
 
     @property
     def is_tentative(self) -> bool:
@@ -212,6 +239,11 @@ class ReusableRecords:
     def at(self, position: str) -> list[Recorded]:
         """Return the records that had a position."""
         return list(self._under(position))
+
+    def twin_of(self, other: Recorded) -> Recorded | None:
+        """Return the record of the same call as another, from the same position."""
+        same = self._under(other.kind, other.name, other.digest)
+        return next((record for record in same if record.position == other.position), None)
 
     def with_name(self, kind: str, name: str) -> Iterable[Recorded]:
         """Return the records of one step or workflow, whatever their arguments."""

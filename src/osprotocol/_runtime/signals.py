@@ -23,3 +23,7 @@ class ChapterEnded(BaseException):
         super().__init__("the code called ctx.continue_with")
         self.data = data
         self.unread: dict[str, None] = {}
+
+
+class StoppedEarly(Exception):
+    """A step ended because its run told it to stop. What it returned is no result, and no workflow receives this."""

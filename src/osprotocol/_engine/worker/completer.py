@@ -214,7 +214,7 @@ class Completer:
             self._host.running.record_now(self._host.running.of(attempt.claim.key))
             if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
                 for step in self._host.running.of(attempt.claim.key):
-                    step.cancelled.set()
+                    step.stop()
                 await attempt.cancellation.outlast_threads()
                 if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
                     return

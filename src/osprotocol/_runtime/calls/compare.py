@@ -244,6 +244,13 @@ class Matcher:
         if (host := host_of(position)) and any(one.failure is None for one in self._replay.reusable.at(position)):
             self.diverged.add(host)
 
+    def find_cut_off(self, position: str, call: OperationCall) -> Match | None:
+        """Return the at-most-once step of unknown outcome that a call may repeat with other arguments."""
+        for step in self._replay.reusable.at(position):
+            if step.is_in_doubt and step.name == call.name:
+                return Match(step, Likeness.CHANGED, "that was cut off, and had other arguments")
+        return None
+
     def suspects(self, position: str, call: OperationCall) -> list[Match]:
         """Return the records that a new call may repeat, after an edit or because a value of ours has changed."""
         draws, replay = self._caller.draws, self._replay

@@ -190,6 +190,13 @@ class Branch:
         self.is_withdrawn = True
         self.task.cancel()
 
+    def uncancel(self) -> bool:
+        """Take back the cancel that has ended its step, and return whether its task had one."""
+        if self.task is None or not self.task.cancelling():
+            return False
+        self.task.uncancel()
+        return True
+
     @property
     def position(self) -> str:
         """The position of its newest operation."""

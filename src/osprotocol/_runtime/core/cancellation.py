@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, NoReturn, Protocol
 
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
@@ -104,6 +104,11 @@ class Cancellation:
         assert self._scheduler.root is not None
         self._scheduler.cancel_branch(self._scheduler.root)
         return True
+
+    async def wait_for_stop(self, branch: Branch) -> NoReturn:
+        """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
+        await self._scheduler.wait_on(branch, Wait(), is_busy=True)
+        raise AssertionError("only an exception ends this wait")
 
     def set_draining(self, position: str, operation: Draining | None) -> None:
         """Note that a branch begins or stops waiting for such an operation."""

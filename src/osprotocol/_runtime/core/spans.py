@@ -10,6 +10,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.repetition import is_repeating
+from osprotocol._runtime.signals import StoppedEarly
 from osprotocol._tracing.contexts import has_begun, is_same_trace
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.protocol.retry import RetryLater
@@ -61,7 +62,7 @@ async def traced_try(
         outcome = "postponed"
         raise
     except Exception as error:
-        if not isinstance(error, Withdrawn):
+        if not isinstance(error, Withdrawn | StoppedEarly):
             outcome, error_type = "failed", type(error).__name__
         raise
     finally:

@@ -23,6 +23,8 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
     """Return the unclaimed record that a new call may repeat although their arguments differ."""
     if lent := attempt.matcher.take_lent(call):
         return lent
+    if cut_off := attempt.matcher.find_cut_off(branch.position, call):
+        return cut_off
     count, reusable = None, attempt.replay.reusable
     while (
         (found := attempt.matcher.suspects(branch.position, call))

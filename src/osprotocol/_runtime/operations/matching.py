@@ -107,9 +107,8 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         reused.add_marks(attempt.caller.draws.marks_of_reused(reused))
     if reused.completed is None:
         return
-    if attempt.replay.cancelled and attempt.replay.is_cleanup(reused.position) and not branch.is_cleaning_up:
-        text = f"{reused.description} already ran when an earlier attempt stopped its branch, and is not repeated"
-        attempt.claim.warn_once(f"{text}; if it undid something, this retry has continued without that")
+    attempt.replay.note_reuse(reused)
+    _warn_of_reuse(attempt, branch, reused)
     if reused.completed.value is not None and reused.completed.value[:1] == " ":
         reused.set_value(await fetched(attempt, branch, reused.completed.value))
     # No start time, so that a reader of the journal knows that nothing was executed here.
@@ -120,3 +119,11 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
             await attempt.scheduler.wait_on(branch, Wait())
     await attempt.agenda.await_old_turn(branch, last)
     await attempt.journal.conclude(branch, entry)
+
+
+def _warn_of_reuse(attempt: Attempt, branch: Branch, reused: Recorded) -> None:
+    if reused.is_unverified:
+        attempt.claim.warn_once(reused.reuse_warning)
+    if attempt.replay.cancelled and attempt.replay.is_cleanup(reused.position) and not branch.is_cleaning_up:
+        text = f"{reused.description} already ran when an earlier attempt stopped its branch, and is not repeated"
+        attempt.claim.warn_once(f"{text}; if it undid something, this retry has continued without that")

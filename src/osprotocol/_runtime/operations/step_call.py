@@ -9,6 +9,8 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.records import Recorded
+from osprotocol._values.annex import LAST
+from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
 from osprotocol.workflow import StepDefinition
 
@@ -44,6 +46,14 @@ class StepCall(DescribedStep):
         if self.caller.draws is not None:
             digest = f"{digest}{self.caller.draws.mark}"
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
+
+    def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:
+        """Return the record of a result. A large one is committed off the event loop."""
+        out = self.attempt.out
+        if data[-1:] in LAST:  # saves a call for most steps
+            out.require_format_of(data)
+        text = data.decode() if len(data) <= LARGE_BYTES else out.storable(data)
+        return self.entry("step.completed", text, started_at)
 
     def label(self, recorded: Recorded | None) -> None:
         """Set the key, digest and title for its records. A step that was begun before keeps its own."""

@@ -37,6 +37,16 @@ def withdraw_start(call: StepCall) -> None:
         call.attempt.out.withdraw_starts((call.branch,))
 
 
+def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
+    """Return whether a try needs no `wait_to_begin`. If so, it has its slot."""
+    attempt, state = call.attempt, call.attempt.claim.state
+    if call.definition.options.at_most_once or state.expires_at or is_limited(state.policy):
+        return False
+    if not attempt.may_begin(call.branch):
+        return False
+    return slots is None or (not attempt.worker.threads.is_exhausted and slots.take())
+
+
 async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededError | None:
     """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
 

@@ -1,70 +1,55 @@
-"""Executes a step: replay, retries, timeout, thread, and the record of its outcome."""
+"""Executes a step: replay, retries, and the record of its outcome."""
 
 from __future__ import annotations
 
 import asyncio
-import contextvars
-import sys
-import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, NoReturn
 
 from osprotocol._definition.hooks import step_hooks
-from osprotocol._foundation.clock import US_PER_MS, Timer
-from osprotocol._foundation.tasks import within
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
-from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
-from osprotocol._runtime.calls.describe import Arguments, copied, had_iterators, unpacked
+from osprotocol._runtime.calls.describe import Arguments, had_iterators, unpacked
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
-from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.pools.parts import StepParts
-from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.core.pools.slots import Slots
-from osprotocol._runtime.core.spans import traced_try
-from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations.doubts import find_doubt, warn_of_new_id
 from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.lookups import fetched
-from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, load, record_reused
 from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
-from osprotocol._runtime.operations.step_start import start_entry, wait_to_begin, withdraw_start
+from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
+from osprotocol._runtime.operations.step_try import Ending, Try
 from osprotocol._runtime.operations.transactional import add_receipt, has_receipt_key
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.records import CUT_OFF, Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY, POSTPONED
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.step_hooks import with_hooks
-from osprotocol._values.annex import LAST
-from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES
-from osprotocol._values.serialization.codec import Stable
 from osprotocol.errors import (
     InvalidValueError,
     NotAwaitedError,
-    OSProtocolError,
     StepTimedOutError,
     TerminalError,
     WorkflowDefinitionError,
 )
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.retry import RetryLater
-from osprotocol.workflow import running, step_definition
+from osprotocol.workflow import step_definition
 
-_NOT_STARTED = object()
 NOT_BEFORE = "__osp_delay_us__"
 """An attribute of an error: the minimum delay before the next try."""
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
@@ -134,13 +119,6 @@ async def execute_step(
             originals.warn_of_changes(attempt, branch, call.name)
 
 
-def _text_of(attempt: Attempt, data: bytes) -> str:
-    """Return a result as its record stores it. A large one is committed off the event loop."""
-    if data[-1:] in LAST:  # saves a call for most steps
-        attempt.out.require_format_of(data)
-    return data.decode() if len(data) <= LARGE_BYTES else attempt.out.storable(data)
-
-
 def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
     """Return the result of a step that was not executed in this pass, or raise its failure."""
     if may_have_read:
@@ -189,7 +167,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     if answer is None:
         return None
     if not answer.startswith(ACCEPT):
-        entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
+        entry = call.result_entry(answer.encode())
         await attempt.journal.conclude(branch, entry)
         return entry
     accepted = attempt.matcher.take_accepted(position, call, answer.removeprefix(ACCEPT))
@@ -198,70 +176,87 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
 
 
 async def _execute(call: StepCall, failures: int) -> Any:
-    if call.attempt.intercept is not None:
-        call.redefine(call.attempt.intercept(call.definition))
-    if call.definition.options.transaction is not None:
-        add_receipt(call)
-        await call.attempt.pass_boundary(call.branch, durable=False)
-        call.attempt.journal.record(start_entry(call))
-    if step_hooks and not call.definition.options.process:
-        call.redefine(with_hooks(call.definition, tuple(step_hooks.values())))
-    attempt, branch, definition = call.attempt, call.branch, call.definition
-    slots = None if definition.is_async else attempt.worker.threads.slots
-    if definition.options.process:
-        slots = attempt.worker.processes.slots
+    """Try a step until it finishes or fails for good."""
+    attempt = call.attempt
+    slots = await _prepare(call)
     while True:
-        state = attempt.claim.state
-        is_plain = not (definition.options.at_most_once or state.expires_at or is_limited(state.policy))
-        is_ready = is_plain and attempt.may_begin(branch)
-        if not is_ready or (slots is not None and (attempt.worker.threads.is_exhausted or not slots.take())):
-            budget_error = await wait_to_begin(call, slots)
-            if budget_error is not None:
-                await _fail(call, record_of_failure(call, budget_error, failures), attempt.worker.clock.now())
-        started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancellation.is_delivered
+        if not begins_at_once(call, slots) and (denied := await wait_to_begin(call, slots)) is not None:
+            await _fail(call, record_of_failure(call, denied, failures), attempt.worker.clock.now())
+        current = Try(call, slots, failures + 1)
         try:
-            try:
-                if attempt.claim.state.trace_context is None:
-                    data, result = await _try(call, slots, failures + 1, started_at)
-                else:
-                    try_once = partial(_try, call, slots, failures + 1, started_at)
-                    data, result = await traced_try(attempt.claim, call.name, call.position, failures + 1, try_once)
-            finally:
-                if slots is not None:
-                    slots.release()
-                    if slots.on_step_end is not None:
-                        slots.on_step_end(attempt.claim, started_at)
+            data, result = await current.execute()
         except NotAwaitedError:
             raise  # its code misused the context: repaired code executes it again
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
-            if attempt.cancellation.is_delivered and not is_cleanup:
-                await _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
-            if is_worker_stopping(attempt) and not isinstance(error, StepTimedOutError):
-                if attempt.scheduler.busy:  # the run is parked when its other steps have ended
-                    attempt.gate.hold("shutdown")
-                    continue
-                attempt.out.transact(attempt.claim.hand_over)  # the next worker executes the step again
-                attempt.residence.leave(None)
-                raise Unwind from None
+            is_cut_off = current.ending(error) is Ending.CUT_OFF
+            if is_cut_off and await _leaves_no_outcome(call, current, error):
+                continue
             failures += 1
-            if isinstance(error, RetryLater):
-                error._is_last = False  # for the traceback, as in a step process; the object may be raised repeatedly
-            trace = traceback_of(error)
-            if isinstance(error, RetryLater):
-                error._is_last = definition.options.retry is None or failures > definition.options.retry.attempts
+            trace = _trace_of_try(call, error, failures)
             if await _tries_again(call, error, failures, trace):
                 continue
-            info = {**record_of_failure(call, error, failures), "traceback": trace}
+            info = {**record_of_failure(call, error, failures), "traceback": trace, CUT_OFF: is_cut_off}
             copy = redacted_copy(error)
         else:
-            outcome = call.entry("step.completed", _text_of(attempt, data), started_at)
-            if attempt.cancellation.is_delivered and not is_cleanup:
+            outcome = call.result_entry(data, current.started_at)
+            if current.is_cancelled:
                 await _end_cancelled(call, outcome)
-            if branch.group is not None:
-                await attempt.await_turn(branch, outcome)
-            await attempt.journal.conclude(branch, outcome)
+            if call.branch.group is not None:
+                await attempt.await_turn(call.branch, outcome)
+            await attempt.journal.conclude(call.branch, outcome)
             return result
-        await _fail(call, info, started_at, copy)  # outside the handler, so it has no `__context__`, as on replay
+        # Outside the handler, so that the error has no `__context__`, as on replay.
+        await _fail(call, info, current.started_at, copy)
+
+
+async def _prepare(call: StepCall) -> Slots | None:
+    """Wrap the function as its options require. Return the pool in which it runs; None for the event loop."""
+    attempt = call.attempt
+    if attempt.intercept is not None:
+        call.redefine(attempt.intercept(call.definition))
+    if call.definition.options.transaction is not None:
+        add_receipt(call)
+        await attempt.pass_boundary(call.branch, durable=False)
+        attempt.journal.record(start_entry(call))
+    if call.definition.options.process:
+        return attempt.worker.processes.slots
+    if step_hooks:
+        call.redefine(with_hooks(call.definition, tuple(step_hooks.values())))
+    return None if call.definition.is_async else attempt.worker.threads.slots
+
+
+async def _leaves_no_outcome(call: StepCall, cut_off: Try, error: Exception) -> bool:
+    """Handle a try that its run or its worker cut off. Return False if it was cut off alone, and so is a failure.
+
+    Raises:
+        CancelledError, Unwind: the run is cancelled, or leaves this worker.
+    """
+    attempt = call.attempt
+    if cut_off.is_cancelled:
+        await _end_cancelled(call, cut_off.failure_entry(error))
+    if attempt.claim.is_over:
+        raise Unwind from None
+    if cut_off.is_stopped:
+        await attempt.cancellation.wait_for_stop(call.branch)
+    if isinstance(error, StepTimedOutError) or not is_worker_stopping(attempt):
+        return False
+    if attempt.scheduler.busy:  # the run is parked when its other steps have ended
+        attempt.gate.hold("shutdown")
+        return True
+    attempt.out.transact(attempt.claim.hand_over)  # the next worker executes the step again
+    attempt.residence.leave(None)
+    raise Unwind from None
+
+
+def _trace_of_try(call: StepCall, error: Exception, failures: int) -> str | None:
+    """Return the traceback of a failed try. Afterward, a `RetryLater` says whether it was the last."""
+    if not isinstance(error, RetryLater):
+        return traceback_of(error)
+    error._is_last = False  # as in a step process; the object may be raised repeatedly
+    trace = traceback_of(error)
+    retry = call.definition.options.retry
+    error._is_last = retry is None or failures > retry.attempts
+    return trace
 
 
 async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: BaseException | None = None) -> NoReturn:
@@ -273,206 +268,17 @@ async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: Bas
 
 
 async def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
-    """Record the late outcome of a step that finished although its run was cancelled, and deliver the cancel.
+    """Record the late outcome of a step that ended although its run was cancelled, and deliver the cancel.
 
     Raises:
         CancelledError: always.
     """
     call.attempt.out.record_late(outcome)
-    task = call.branch.task
-    if task is not None and task.cancelling():
-        task.uncancel()
-    elif "spreading" in call.attempt.gate.holds:  # it is on its way through hosted code, which must not get it twice
+    has_caught_cancel = call.branch.uncancel()
+    if not has_caught_cancel and "spreading" in call.attempt.gate.holds:
+        # It is on its way through hosted code, which must not get it twice.
         await call.attempt.scheduler.wait_on(call.branch, call.attempt.gate.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")
-
-
-_LATE_US = 100 * US_PER_MS
-"""A timer that fires later than this has waited for a blocked loop."""
-
-
-class _TryTimer:
-    """The timeout of one try. It cancels the branch that waits for the step, unless that returned in time."""
-
-    def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: Stall) -> None:
-        self.ms = ms
-        self._step, self._branch, self._blocked_s = step, branch, stall.blocked_s
-        self._timer: Timer | None = None
-        self._due_at, self._may_extend = 0, step.slots is None
-
-    def start(self) -> None:
-        """Start the timer, as the function starts."""
-        clock = self._step.run.owner.clock
-        self._blocked_s[self._branch] = 0.0
-        self._due_at = clock.now() + self.ms * US_PER_MS
-        self._timer = clock.call_at(self._due_at, self._fire)
-
-    def cancel(self) -> None:
-        """Stop the timer, as the try has ended."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-            del self._blocked_s[self._branch]
-
-    def _fire(self) -> None:
-        if self._step.returned_at is not None and self._step.returned_at <= self._due_at:
-            return
-        is_own_fault = self._blocked_s[self._branch] * 1_000 > self.ms / 2
-        if self._may_extend and not is_own_fault and self._step.run.owner.clock.now() - self._due_at > _LATE_US:
-            self._may_extend = False  # an async step cannot return while the loop is blocked
-            self.start()
-            return
-        self._step.time_out(self.ms)
-        assert self._branch.task is not None
-        self._branch.task.cancel()
-
-
-async def _try(
-    call: StepCall, slots: Slots | None, number: int, started_at: int, enter_span: Callable[[], None] | None = None
-) -> tuple[bytes, Any]:
-    """Call the function once."""
-    attempt, branch, definition = call.attempt, call.branch, call.definition
-    if not definition.result.is_checked:
-        definition.result.check()  # a type that cannot be stored fails before the effect
-    args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
-    if definition.options.retry is not None and call.copies is not None:
-        args, kwargs = copied(args, kwargs)
-    steps, ref, given = attempt.worker.running, (call.name, call.position), (definition.function, args, kwargs)
-    timeout, task = definition.options.timeout, branch.task
-    timeout_ms = None if timeout is None else timeout.ms
-    current = RunningStep(steps, attempt.journal, ref, number, started_at, call, given, slots, timeout_ms)
-    timer = None if timeout is None else _TryTimer(current, branch, timeout.ms, attempt.worker.stall)
-    attempt.begin_step(branch, current)
-    variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
-    variables.run(running.set, current)
-    if enter_span is not None:
-        variables.run(enter_span)
-    outcome: tuple[bytes, Any] | None = None
-    is_cleanup = attempt.cancellation.is_delivered
-    try:
-        if definition.options.process:
-            return (outcome := await within(variables, _in_process(call, current, timer, args, kwargs)))
-        if timer is not None:
-            timer.start()
-        if definition.is_async:
-            awaited = released_async if DJANGO in sys.modules else within
-            value = await awaited(variables, variables.run(definition.function, *args, **kwargs))
-            value = value if type(value) in SCALARS else variables.run(definition.result.drain, value)
-        else:
-            value = await _in_thread(call, variables, args, kwargs, current)
-        if branch.is_withdrawn and not attempt.cancellation.is_delivered:
-            raise Withdrawn  # the step has caught its cancellation
-        outcome = definition.result.dump(value, partial(report_losses, attempt))
-        if type(outcome) is Stable and attempt.claim.workflow._is_task:
-            attempt.keep_task_result(definition, outcome)
-        return outcome
-    except (SystemExit, KeyboardInterrupt) as error:
-        raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
-    except asyncio.CancelledError as error:
-        current.give_up()
-        if attempt.claim.is_over:
-            raise Unwind from None
-        if task is not None and task.cancelling():
-            task.uncancel()
-        if current.timeout_error is not None:
-            raise current.timeout_error from None
-        if attempt.cancellation.is_delivered:
-            raise
-        if branch.is_withdrawn:
-            raise Withdrawn from None
-        raise RuntimeError(f"the step cancelled itself: {error}") from error
-    except Exception:
-        if branch.is_withdrawn and not attempt.cancellation.is_delivered:
-            raise Withdrawn from None
-        if is_worker_stopping(attempt):
-            steps.record_now((current,))
-        raise
-    finally:
-        if timer is not None:
-            timer.cancel()
-        is_cancelled = attempt.cancellation.is_delivered and not is_cleanup
-        attempt.end_step(branch, current, has_failed=outcome is None and not is_cancelled)
-
-
-async def _in_process(
-    call: StepCall, current: RunningStep, timer: _TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
-) -> tuple[bytes, Any]:
-    from osprotocol._runtime.operations.step_process import execute_in_process  # most workers never need it
-
-    on_begin = None if timer is None else timer.start
-    execute, around = partial(execute_in_process, call, current, on_begin), call.definition.around
-    return await (execute(*args, **kwargs) if around is None else around(execute, *args, **kwargs))
-
-
-async def _in_thread(
-    call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], step: RunningStep
-) -> Any:
-    """Run a synchronous function in a thread. If the wait is cancelled, its result is recorded late and not used."""
-    attempt, started_at = call.attempt, step.started_at
-    has_thread, is_abandoned, is_cleanup = False, False, attempt.cancellation.is_delivered
-
-    def run() -> Any:
-        nonlocal has_thread
-        has_thread = True  # each side sets its flag before it reads the other's
-        if is_abandoned:
-            return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
-        thread = threading.get_native_id()
-        attempt.worker.threads.busy_since[thread] = started_at
-        value = None
-        try:
-            value = variables.run(call.definition.function, *args, **kwargs)
-            # A cursor belongs to its thread, and a generator may block.
-            is_read = type(value) in SCALARS or isinstance(value, Coroutine)
-            return value if is_read else variables.run(call.definition.result.drain, value)
-        except StopIteration as stop:
-            # A future cannot carry it: it would silently end the awaiting coroutine.
-            raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
-        finally:
-            if call.definition.options.timeout is not None and not isinstance(value, Coroutine):
-                step._note_return()
-            del attempt.worker.threads.busy_since[thread]
-            if not has_django and DJANGO in sys.modules:
-                close()  # the step itself has set Django up
-
-    def run_and_release() -> Any:
-        with released():  # not as a decorator, whose frame would be in the step's traceback
-            return run()
-
-    has_django = DJANGO in sys.modules
-    if call.definition.options.timeout is not None:
-        attempt.worker.threads.hurry_next()
-    future = attempt.worker.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
-    if attempt.claim.state.line is not None or attempt.claim.state.parent is not None:
-        attempt.cancellation.watch_thread(future, step.ref)
-    try:
-        value = await asyncio.shield(future)
-    except asyncio.CancelledError:
-        is_abandoned = True
-        attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
-        future.add_done_callback(lambda done: _record_late(call, done, started_at))
-        is_stopped = call.branch.is_withdrawn or (attempt.cancellation.is_delivered and not is_cleanup)  # or timed out
-        if is_stopped and not has_thread:
-            withdraw_start(call)
-        if not attempt.claim.is_over and (is_stopped or attempt.cancellation.has_concurrency_limit()):
-            attempt.cancellation.add_thread(call.position, call.name, future)
-        raise
-    return await released_async(variables, value) if isinstance(value, Coroutine) else value
-
-
-def _record_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:
-    if done.cancelled():
-        return
-    error = done.exception()
-    if error is None and done.result() is _NOT_STARTED:
-        return
-    if error is None:
-        try:
-            data = call.definition.result.dump(done.result())[0]
-            call.attempt.out.record_late(call.entry("step.completed", _text_of(call.attempt, data), started_at))
-            return
-        except OSProtocolError as dump_error:
-            error = dump_error
-    call.attempt.out.record_late(call.entry("step.failed", encode(error_info(error)), started_at))
 
 
 async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:

@@ -48,6 +48,8 @@ _spending = threading.Lock()
 
 _UNRECORDED = Progress(-1)
 _sending = threading.RLock()
+_signalling = threading.Lock()
+"""Held while a stop signal is created, so that the thread of a step and the event loop get the same one."""
 
 
 class Described(Protocol):
@@ -57,6 +59,26 @@ class Described(Protocol):
     title: str | None
 
     def entry(self, type: str) -> c.Entry: ...
+
+
+class _StopSignal(threading.Event):
+    """`current_step().cancelled`. It notes when code finds it set, since that code may then return early."""
+
+    was_seen = False
+
+    def is_set(self) -> bool:
+        return self._note(super().is_set())
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self._note(super().wait(timeout))
+
+    def _note(self, is_set: bool) -> bool:
+        if is_set:
+            self.was_seen = True
+        return is_set
+
+    def __repr__(self) -> str:
+        return f"<threading.Event: {'set' if super().is_set() else 'unset'}>"  # a debugger is not the step
 
 
 class RunningStep(CurrentStep):
@@ -74,6 +96,7 @@ class RunningStep(CurrentStep):
         slots: the pool of which it holds a slot; None on the event loop.
         returned_at: when the function returned or raised in its thread or process, for its timeout.
         timeout_error: set when its timeout has expired.
+        is_stopped: see `stop`.
     """
 
     def __init__(
@@ -98,7 +121,8 @@ class RunningStep(CurrentStep):
         self.progress: Progress | None = None
         self.recorded_progress: Progress | None = _UNRECORDED
         self.parts: StepParts | None = None
-        self._cancelled: threading.Event | None = None
+        self._cancelled: _StopSignal | None = None
+        self.is_stopped = False
         self.awaited: dict[str, None] = {}
         self.returned_at: int | None = None
         self._timeout_ms = timeout_ms
@@ -131,8 +155,14 @@ class RunningStep(CurrentStep):
     @property
     def cancelled(self) -> threading.Event:
         if self._cancelled is None:
-            self._cancelled = threading.Event()
+            with _signalling:
+                self._cancelled = self._cancelled or _StopSignal()
         return self._cancelled
+
+    @property
+    def has_seen_stop(self) -> bool:
+        """Whether its code has found `cancelled` set."""
+        return self._cancelled is not None and self._cancelled.was_seen
 
     def use_keys(self, find_key: Callable[[], str]) -> None:
         """Take the idempotency key from an adapter, whose keys do not follow its steps."""
@@ -141,6 +171,11 @@ class RunningStep(CurrentStep):
     def time_out(self, ms: int) -> None:
         """Note that its timeout has expired, and tell its code."""
         self.timeout_error = StepTimedOutError(self.run.id, self.name, ms)
+        self.cancelled.set()
+
+    def stop(self) -> None:
+        """Tell its code to stop, ahead of the run's timeout or cancel."""
+        self.is_stopped = True
         self.cancelled.set()
 
     def give_up(self) -> None:

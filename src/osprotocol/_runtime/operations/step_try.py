@@ -1,0 +1,337 @@
+"""One try of a step: its timeout, its thread or process, and whether it finished, failed or was cut off."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from enum import Enum, auto
+from functools import partial
+from typing import Any
+
+from osprotocol._foundation.clock import US_PER_MS, Timer
+from osprotocol._foundation.tasks import within
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.calls.describe import copied
+from osprotocol._runtime.core.branches import Branch, Withdrawn
+from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.core.pools.slots import Slots
+from osprotocol._runtime.core.spans import traced_try
+from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
+from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.operations.interruption import is_worker_stopping
+from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_start import withdraw_start
+from osprotocol._runtime.signals import StoppedEarly, Unwind
+from osprotocol._values.inspection.kinds import SCALARS
+from osprotocol._values.json import encode
+from osprotocol._values.serialization.codec import Stable
+from osprotocol.errors import (
+    OSProtocolError,
+    StepCrashedError,
+)
+from osprotocol.workflow import running
+
+_NOT_STARTED = object()
+_LATE_US = 100 * US_PER_MS
+"""A timer that fires later than this has waited for a blocked loop."""
+
+
+class _TryTimer:
+    """The timeout of one try. It cancels the branch that waits for the step, unless that returned in time."""
+
+    def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: Stall) -> None:
+        self.ms = ms
+        self._step, self._branch, self._blocked_s = step, branch, stall.blocked_s
+        self._timer: Timer | None = None
+        self._due_at, self._may_extend = 0, step.slots is None
+
+    def start(self) -> None:
+        """Start the timer, as the function starts."""
+        clock = self._step.run.owner.clock
+        self._blocked_s[self._branch] = 0.0
+        self._due_at = clock.now() + self.ms * US_PER_MS
+        self._timer = clock.call_at(self._due_at, self._fire)
+
+    def cancel(self) -> None:
+        """Stop the timer, as the try has ended."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            del self._blocked_s[self._branch]
+
+    def _fire(self) -> None:
+        if self._step.returned_at is not None and self._step.returned_at <= self._due_at:
+            return
+        is_own_fault = self._blocked_s[self._branch] * 1_000 > self.ms / 2
+        if self._may_extend and not is_own_fault and self._step.run.owner.clock.now() - self._due_at > _LATE_US:
+            self._may_extend = False  # an async step cannot return while the loop is blocked
+            self.start()
+            return
+        self._step.time_out(self.ms)
+        assert self._branch.task is not None
+        self._branch.task.cancel()
+
+
+class Ending(Enum):
+    """How a try ended. After `CUT_OFF`, nobody knows how much of its work is done."""
+
+    FINISHED = auto()
+    FAILED = auto()
+    CUT_OFF = auto()
+
+
+class Try:
+    """One call of a step's function.
+
+    Attributes:
+        step: what its code sees of it. None until the function is about to be called.
+    """
+
+    __slots__ = ("_call", "_has_thread", "_is_abandoned", "_is_cleanup", "_number", "_slots", "started_at", "step")
+
+    def __init__(self, call: StepCall, slots: Slots | None, number: int) -> None:
+        self._call, self._slots, self._number = call, slots, number
+        self.started_at = call.attempt.worker.clock.now()
+        self.step: RunningStep | None = None
+        self._is_cleanup = call.attempt.cancellation.is_delivered
+        self._has_thread = self._is_abandoned = False
+
+    # --------------------------------------------------------------- the verdict
+
+    def ending(self, error: BaseException | None) -> Ending:
+        """Return how the try ended, given what it raised; None if its function returned. Only this decides that."""
+        step = self.step
+        if step is None:
+            return Ending.FAILED
+        attempt, branch = self._call.attempt, self._call.branch
+        is_unwanted = step.is_stopped or branch.is_withdrawn or attempt.claim.is_over or self.is_cancelled
+        if error is not None:
+            has_died = isinstance(error, StepCrashedError) or is_worker_stopping(attempt)
+            return Ending.CUT_OFF if is_unwanted or has_died or step.timeout_error else Ending.FAILED
+        if self._is_abandoned:
+            return Ending.CUT_OFF if step.has_seen_stop else Ending.FINISHED
+        if not is_unwanted:
+            return Ending.FINISHED  # also if it has caught its own timeout, and chosen this result
+        has_caught_cancel = branch.is_withdrawn or (branch.task is not None and branch.task.cancelling() > 0)
+        return Ending.CUT_OFF if has_caught_cancel or step.has_seen_stop else Ending.FINISHED
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether the run's code has received a cancel since the try began."""
+        return self._call.attempt.cancellation.is_delivered and not self._is_cleanup
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether its run has told it to stop, ahead of a timeout or a cancel."""
+        return self.step is not None and self.step.is_stopped
+
+    def failure_entry(self, error: BaseException) -> c.Entry:
+        """Return the record of a failure that no code will see."""
+        return self._call.entry("step.failed", encode(error_info(error)), self.started_at)
+
+    # ----------------------------------------------------------------- executing
+
+    async def execute(self) -> tuple[bytes, Any]:
+        """Call the function, and release its slot. Return the result as it is stored, and as the workflow gets it.
+
+        Raises:
+            StoppedEarly: the function returned, but was cut off.
+        """
+        call, slots, claim = self._call, self._slots, self._call.attempt.claim
+        try:
+            if claim.state.trace_context is None:
+                return await self._run(None)
+            return await traced_try(claim, call.name, call.position, self._number, self._run)
+        finally:
+            if slots is not None:
+                slots.release()
+                if slots.on_step_end is not None:
+                    slots.on_step_end(claim, self.started_at)
+
+    async def _run(self, enter_span: Callable[[], None] | None) -> tuple[bytes, Any]:
+        attempt, branch, definition = self._call.attempt, self._call.branch, self._call.definition
+        step, timer, variables = self._begin(enter_span)
+        function, args, kwargs = step.call
+        outcome: tuple[bytes, Any] | None = None
+        try:
+            if definition.options.process:
+                return (outcome := await within(variables, _in_process(self._call, step, timer, args, kwargs)))
+            if timer is not None:
+                timer.start()
+            if definition.is_async:
+                awaited = released_async if DJANGO in sys.modules else within
+                value = await awaited(variables, variables.run(function, *args, **kwargs))
+                value = value if type(value) in SCALARS else variables.run(definition.result.drain, value)
+            else:
+                value = await self._in_thread(step, variables)
+            return (outcome := self._accept(step, value))
+        except (SystemExit, KeyboardInterrupt) as error:
+            raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
+        except asyncio.CancelledError as error:
+            self._raise_reason_of_cancel(step, error)
+            raise
+        except Exception:
+            self._on_error(step)
+            raise
+        finally:
+            if timer is not None:
+                timer.cancel()
+            attempt.end_step(branch, step, has_failed=outcome is None and not self.is_cancelled)
+
+    def _begin(
+        self, enter_span: Callable[[], None] | None
+    ) -> tuple[RunningStep, _TryTimer | None, contextvars.Context]:
+        """Register the step as running. Return it with its timer and its context variables."""
+        call = self._call
+        attempt, definition = call.attempt, call.definition
+        if not definition.result.is_checked:
+            definition.result.check()  # a type that cannot be stored fails before the effect
+        args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
+        if definition.options.retry is not None and call.copies is not None:
+            args, kwargs = copied(args, kwargs)
+        timeout = definition.options.timeout
+        self.step = step = RunningStep(
+            attempt.worker.running,
+            attempt.journal,
+            (call.name, call.position),
+            self._number,
+            self.started_at,
+            call,
+            (definition.function, args, kwargs),
+            self._slots,
+            None if timeout is None else timeout.ms,
+        )
+        timer = None if timeout is None else _TryTimer(step, call.branch, timeout.ms, attempt.worker.stall)
+        attempt.begin_step(call.branch, step)
+        variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
+        variables.run(running.set, step)
+        if enter_span is not None:
+            variables.run(enter_span)
+        return step, timer, variables
+
+    def _accept(self, step: RunningStep, value: Any) -> tuple[bytes, Any]:
+        """Encode what the function has returned, if that is the result of finished work."""
+        attempt, definition = self._call.attempt, self._call.definition
+        if self.ending(None) is Ending.CUT_OFF:
+            raise StoppedEarly
+        if step.timeout_error is not None:
+            self._call.branch.uncancel()
+            text = f"step {step.name} caught its timeout and returned, so it counts as finished, even in a retry"
+            attempt.claim.warn_once(f"{text}; if work is left, raise the CancelledError again")
+        outcome = definition.result.dump(value, partial(report_losses, attempt))
+        if type(outcome) is Stable and attempt.claim.workflow._is_task:
+            attempt.keep_task_result(definition, outcome)
+        return outcome
+
+    def _raise_reason_of_cancel(self, step: RunningStep, error: asyncio.CancelledError) -> None:
+        """Raise why the wait for the function was cancelled, unless that was the run's cancel."""
+        attempt, branch = self._call.attempt, self._call.branch
+        step.give_up()
+        if attempt.claim.is_over:
+            raise Unwind from None
+        branch.uncancel()
+        if step.timeout_error is not None:
+            raise step.timeout_error from None
+        if attempt.cancellation.is_delivered:
+            return
+        if branch.is_withdrawn:
+            raise Withdrawn from None
+        if step.is_stopped:
+            raise StoppedEarly from None
+        raise RuntimeError(f"the step cancelled itself: {error}") from error
+
+    def _on_error(self, step: RunningStep) -> None:
+        attempt = self._call.attempt
+        if self._call.branch.is_withdrawn and not attempt.cancellation.is_delivered:
+            raise Withdrawn from None
+        if is_worker_stopping(attempt):
+            attempt.worker.running.record_now((step,))
+
+    # ------------------------------------------------------------------- threads
+
+    async def _in_thread(self, step: RunningStep, variables: contextvars.Context) -> Any:
+        """Run a synchronous function in a thread. If the wait is cancelled, the thread is abandoned."""
+        attempt = self._call.attempt
+        if self._call.definition.options.timeout is not None:
+            attempt.worker.threads.hurry_next()
+        call_function = self._call_with_django if DJANGO in sys.modules else self._call_function
+        future = attempt.worker.loop.run_in_executor(attempt.worker.threads, call_function, step, variables)
+        if attempt.claim.state.line is not None or attempt.claim.state.parent is not None:
+            attempt.cancellation.watch_thread(future, step.ref)
+        try:
+            value = await asyncio.shield(future)
+        except asyncio.CancelledError:
+            self._abandon(future)
+            raise
+        return await released_async(variables, value) if isinstance(value, Coroutine) else value
+
+    def _call_with_django(self, step: RunningStep, variables: contextvars.Context) -> Any:
+        with released():  # not as a decorator, whose frame would be in the step's traceback
+            return self._call_function(step, variables, has_django=True)
+
+    def _call_function(self, step: RunningStep, variables: contextvars.Context, *, has_django: bool = False) -> Any:
+        self._has_thread = True  # each side sets its flag before it reads the other's
+        if self._is_abandoned:
+            return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
+        definition = self._call.definition
+        function, args, kwargs = step.call
+        busy_since = self._call.attempt.worker.threads.busy_since
+        thread = threading.get_native_id()
+        busy_since[thread] = self.started_at
+        value = None
+        try:
+            value = variables.run(function, *args, **kwargs)
+            # A cursor belongs to its thread, and a generator may block.
+            is_read = type(value) in SCALARS or isinstance(value, Coroutine)
+            return value if is_read else variables.run(definition.result.drain, value)
+        except StopIteration as stop:
+            # A future cannot carry it: it would silently end the awaiting coroutine.
+            raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
+        finally:
+            if definition.options.timeout is not None and not isinstance(value, Coroutine):
+                step._note_return()
+            del busy_since[thread]
+            if not has_django and DJANGO in sys.modules:
+                close()  # the step itself has set Django up
+
+    def _abandon(self, future: asyncio.Future[Any]) -> None:
+        """Leave the thread running. Its outcome is recorded late, and only a retry can use it."""
+        call, attempt = self._call, self._call.attempt
+        self._is_abandoned = True
+        attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
+        future.add_done_callback(self._record_late)
+        is_unwanted = call.branch.is_withdrawn or self.is_cancelled or self.is_stopped  # or else it timed out
+        if is_unwanted and not self._has_thread:
+            withdraw_start(call)
+        if not attempt.claim.is_over and (is_unwanted or attempt.cancellation.has_concurrency_limit()):
+            attempt.cancellation.add_thread(call.position, call.name, future)
+
+    def _record_late(self, done: asyncio.Future[Any]) -> None:
+        if done.cancelled():
+            return
+        call, error = self._call, done.exception()
+        if error is None and done.result() is _NOT_STARTED:
+            return
+        if self.ending(error) is not Ending.FINISHED:
+            entry = self.failure_entry(error or StoppedEarly())
+        else:
+            try:
+                entry = call.result_entry(call.definition.result.dump(done.result())[0], self.started_at)
+            except OSProtocolError as unstorable:
+                entry = self.failure_entry(unstorable)
+        call.attempt.out.record_late(entry)
+
+
+async def _in_process(
+    call: StepCall, current: RunningStep, timer: _TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[bytes, Any]:
+    from osprotocol._runtime.operations.step_process import execute_in_process  # most workers never need it
+
+    on_begin = None if timer is None else timer.start
+    execute, around = partial(execute_in_process, call, current, on_begin), call.definition.around
+    return await (execute(*args, **kwargs) if around is None else around(execute, *args, **kwargs))
