@@ -150,6 +150,13 @@ class AwaitStopped(NamedTuple):
     until: int = 0
 
 
+class ExtendCleanup(NamedTuple):
+    """A step of the cleanup begins a retry delay that does not count against its time."""
+
+    epoch: int
+    by_us: int
+
+
 class SetProgress(NamedTuple):
     """The code reports how far it is."""
 
@@ -198,6 +205,9 @@ class Fail(NamedTuple):
 
     That one keeps nothing of the positions in `forgotten`, and is offered the outcomes of those in `offered`. The
     traceback belongs to the event alone: the row of the run is read for every list.
+
+    Attributes:
+        least_ms: the shortest delay before that try, which a step or child run has asked for.
     """
 
     epoch: int
@@ -209,6 +219,14 @@ class Fail(NamedTuple):
     offered: tuple[str, ...] = ()
     traceback: str | None = None
     is_timeout: bool = False
+    least_ms: int = 0
+
+
+class UnfinishedCleanup(NamedTuple):
+    """Why the cleanup of a cancelled run is incomplete. It becomes the run's error."""
+
+    problem: str
+    error_type: str = "CancelledError"
 
 
 class EndCancelled(NamedTuple):
@@ -217,6 +235,7 @@ class EndCancelled(NamedTuple):
     epoch: int
     reason: str | None = None
     by: str | None = None
+    unfinished: UnfinishedCleanup | None = None
 
 
 class ContinueWith(NamedTuple):
@@ -406,7 +425,13 @@ class RefuseAnswer(NamedTuple):
 
 
 class TimerDue(NamedTuple):
-    """A timer of the run is due: an expiry, a sleep, a retry, a timeout, a deadline."""
+    """A timer of the run is due: an expiry, a sleep, a retry, a timeout, a deadline.
+
+    Attributes:
+        ends_cleanup: a cleanup that is out of time is cut off. The caller must report that.
+    """
+
+    ends_cleanup: bool = True
 
 
 class WorkerDied(NamedTuple):
@@ -501,6 +526,7 @@ AttemptCommand = (
     Record
     | RequireFormat
     | AwaitStopped
+    | ExtendCleanup
     | SetProgress
     | Yield
     | Activate

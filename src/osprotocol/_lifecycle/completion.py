@@ -5,14 +5,24 @@ from __future__ import annotations
 import re
 
 from osprotocol._foundation.clock import US_PER_MS, to_iso
-from osprotocol._lifecycle.commands import AwaitStopped, Cancel, Complete, Continue, Fail, FailedTry, JudgeCancel
+from osprotocol._lifecycle.commands import (
+    AwaitStopped,
+    Cancel,
+    Complete,
+    Continue,
+    ExtendCleanup,
+    Fail,
+    FailedTry,
+    JudgeCancel,
+    UnfinishedCleanup,
+)
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
 from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.policy import backoff_us
 from osprotocol._lifecycle.retries import note_failure
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.transition import Transition
-from osprotocol._values.json import decode
+from osprotocol._values.json import decode, encode
 from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
 
@@ -45,6 +55,7 @@ def fail(transition: Transition, command: Fail) -> None:
     )
     if command.after_ms is not None:
         delay = command.after_ms * US_PER_MS
+    delay = max(delay, command.least_ms * US_PER_MS)
     for position in (*command.forgotten, *command.offered):
         transition.close_open_requests(position)
     data = {"attempt": state.attempt, "error": decode(command.error)}
@@ -106,6 +117,22 @@ def await_stopped(transition: Transition, command: AwaitStopped) -> None:
     transition.emit("run.draining", {"step": command.step})
 
 
+def extend_cleanup(transition: Transition, command: ExtendCleanup) -> None:
+    transition.fence(command.epoch)
+    state = transition.state
+    if state.cancel_deadline is not None:
+        transition.set(cancel_deadline=state.cancel_deadline + command.by_us)
+        transition.emit("run.draining", {"step": None})
+
+
+def cut_off_cleanup(transition: Transition) -> None:
+    """End a cancelled run whose time for cleanup is over."""
+    limit_ms = transition.policy.graceful_timeout_ms
+    problem = f"it was cut off after {limit_ms / 1_000:g} s; allow more time with Cancel(graceful_timeout_ms=...)"
+    is_forced = limit_ms == 0
+    end_cancelled(transition, None, None, None if is_forced else UnfinishedCleanup(problem))
+
+
 def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_confirmed: bool = False) -> None:
     """Close the open requests, clear any pause, and wake the code for its cleanup.
 
@@ -156,13 +183,27 @@ def judge_cancel(transition: Transition, command: JudgeCancel) -> None:
         begin_cancel(transition, state.cancel_by or "", state.cancel_reason)
 
 
-def end_cancelled(transition: Transition, reason: str | None, by: str | None) -> None:
+def end_cancelled(
+    transition: Transition, reason: str | None, by: str | None, unfinished: UnfinishedCleanup | None = None
+) -> None:
     """End the run as `cancelled`. The reason and actor of a requested cancel override those from the code."""
     state = transition.state
     reason = state.cancel_reason if state.cancel_by is not None else reason
     by = state.cancel_by if state.cancel_by is not None else by
     transition.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or transition.now)
-    transition.end(RunStatus.CANCELLED, "run.cancelled", {"by": by, "reason": reason})
+    data = {"by": by, "reason": reason}
+    if unfinished is None:
+        transition.end(RunStatus.CANCELLED, "run.cancelled", data)
+        return
+    error = {"type": unfinished.error_type, "message": f"the cleanup did not finish: {unfinished.problem}"}
+    transition.end(RunStatus.CANCELLED, "run.cancelled", {**data, "error": error}, error=encode(error))
+
+
+def cleanup_problem(state: RunState) -> str | None:
+    """Return why the cleanup of a cancelled run did not finish; None if it did, or if it was skipped by force."""
+    if state.status is not RunStatus.CANCELLED or state.error is None:
+        return None
+    return str(decode(state.error)["message"])
 
 
 def record_successor(transition: Transition, command: Continue) -> None:

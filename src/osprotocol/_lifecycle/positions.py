@@ -65,14 +65,15 @@ def repeated(positions: Iterable[str], failures: Iterable[str], causes: Collecti
     collected = [one for one in failures if "." in one and _is_last(reached, one)]
     if not causes:
         return collected
-    groups = {_outermost(cause) for cause in causes if "." in cause}
-    beside = [one for one in collected if one not in causes and _outermost(one) in groups]
+    groups = {outermost(cause) for cause in causes if "." in cause}
+    beside = [one for one in collected if one not in causes and outermost(one) in groups]
     # A failure that the branch went on from, into another one, is not what ended it.
     last = furthest((*causes, *beside))
     return [*causes, *(one for one in beside if _is_last(last, one, all_the_way=True))]
 
 
-def _outermost(position: str) -> str:
+def outermost(position: str) -> str:
+    """The position of the workflow's own operation that is or contains this one."""
     return position.partition(".")[0]
 
 

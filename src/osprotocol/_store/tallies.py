@@ -1,6 +1,6 @@
-"""Tallies of what went wrong and left no row: deleted runs, failed callbacks, and refused webhooks.
+"""Tallies of what went wrong and left no row: deleted runs, failed cleanups and callbacks, and refused webhooks.
 
-They are one setting, with an entry for each kind and subject. It has names from the code, and no data of a run.
+They are one setting, with an entry for each kind and subject. It has names and ids, and no data of a run.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or, encode
 from osprotocol.protocol.run import RunStatus
 
-Counted = Literal["failed", "expired", "timed-out", "callback", "refused", "skipped"]
+Counted = Literal["failed", "expired", "timed-out", "cleanup", "callback", "refused", "skipped"]
 SETTING: Final = "tallies"
 QUIET_US: Final = 3_600 * US_PER_S
 """A tally ends once it has not grown for this long."""

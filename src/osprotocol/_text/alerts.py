@@ -131,6 +131,27 @@ class Alerts:
             cause.error if is_new else None,
         )
 
+    def unfinished_cleanup(self, run_id: str, workflow: str, problem: str) -> None:
+        """Log that a run ended `cancelled` without all of its cleanup."""
+        why = _one_line(problem.replace(f" (run {run_id})", ""))
+        self._log_or_count(
+            ("cleanup", workflow),
+            logging.ERROR,
+            {"run_id": run_id, "workflow": workflow},
+            (
+                "run %s of workflow %r was cancelled, but %s; see: %s logs %s",
+                run_id,
+                workflow,
+                why,
+                self.command,
+                run_id,
+            ),
+            (
+                "%s more cleanups of workflow %r did not finish; see: %s list --status cancelled --workflow %s",
+                *(workflow, self.command, shlex.quote(workflow)),
+            ),
+        )
+
     def failed_try(
         self, run_id: str, workflow: str, step: str | None, number: int, error: dict[str, str], next_at: str
     ) -> None:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from osprotocol._engine.runs import admission, chapters, reapproval
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
+from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
@@ -28,7 +29,7 @@ from osprotocol._runtime.replay import (
 )
 from osprotocol._store import decisions, messages
 from osprotocol._store.reader import last_successor
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
@@ -226,13 +227,27 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
     # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
     before = _without_cancelled_children(events[:delivered])
     replay = read_journal([*before, *(event for event in events[delivered:] if event.type in (LATE, POSTPONED))])
+    causes = _causes_of_end(state, replay)
+    if causes is not None:
+        replay.set_aside_for_operator(causes)
+    _set_aside_unfinished(replay)
+    return replay
+
+
+def _causes_of_end(state: RunState, replay: Replay) -> tuple[str, ...] | None:
+    """Return the positions of the outcomes that ended a run; None if its timeout or a cancel did."""
     details = (decode(state.error) or {}).get("details") or {}
     if "position" in details:
-        replay.set_aside(*replay.after_failure((details["position"], *details.get("others", ()))))
-    elif state.status is RunStatus.FAILED and "timeoutMs" not in details:
-        replay.set_aside(*replay.after_failure(()))
-    elif state.cancel_by is None and (rejected := _rejected(replay)):
-        replay.set_aside(*replay.after_failure((rejected,)))  # the rejection ended the run, so ask again
+        return details["position"], *details.get("others", ())
+    if state.status is RunStatus.FAILED and "timeoutMs" not in details:
+        return ()
+    if state.cancel_by is None and (rejected := _rejected(replay)):
+        return (rejected,)  # so that the retry asks again
+    return None
+
+
+def _set_aside_unfinished(replay: Replay) -> None:
+    """Let the operations without an outcome begin again, unless they finished late or a person must decide."""
     for position, late in replay.late.items():
         known = replay.recorded.get(position)
         if known is None or known.completed is None:
@@ -243,7 +258,6 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
             replay.set_aside([position], [])  # a step keeps its own key: a try that timed out may have had its effect
         elif one.completed is None and not one.is_in_doubt:
             del replay.recorded[position]
-    return replay
 
 
 def _without_cancelled_children(events: list[Event]) -> list[Event]:
@@ -296,6 +310,7 @@ def _kept_for_fork(events: list[Event]) -> Replay:
 def _inherit(transaction: Transaction, key: int, source: RunState, events: list[Event], kept: Replay) -> None:
     """Give a new run the chapter of `source`, its kept and reusable records, and the messages that these consumed."""
     chapters.continue_in_chapter(transaction, key, source.key, events)
+    _warn_of_doubts(transaction, key, source, kept)
     for one in (*kept.recorded.values(), *kept.reusable):
         if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
             one.completed = one.completed._replace(value=encode({RUN: source.id, **failure}))
@@ -315,6 +330,15 @@ def _inherit(transaction: Transaction, key: int, source: RunState, events: list[
     if unknown := tuple(entries_for(running, kept.crashes)):
         transaction.apply(key, c.TakeOver(unknown))
     messages.inherit_consumed(transaction, source.key, key, set(kept.recorded), {one.position for one in kept.reusable})
+
+
+def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: Replay) -> None:
+    """Log to a new run which of the work that it keeps may be incomplete."""
+    warnings = [late.reuse_warning for late in kept.reusable if late.is_unverified]
+    if cleanup_problem(source) is not None:
+        warnings.append(f"the unfinished cleanup of run {source.id} may have undone steps that this run keeps")
+    for text in dict.fromkeys(warnings):
+        transaction.log(LogRow(key, transaction.now, "warning", text, 1))
 
 
 def _layers(records: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:

@@ -9,6 +9,7 @@ from osprotocol._engine.views.workers import has_worker, unserved_queue
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, to_iso
+from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.redacted_errors import cause_of
@@ -21,7 +22,6 @@ from osprotocol._store.transaction import Change
 from osprotocol._text.alerts import Alerts, Cause
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
-from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import known_workflows
 
 _CHECK_EVERY_US = 5 * US_PER_S
@@ -68,10 +68,8 @@ class AlertReporter:
                     requests += [
                         (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
                     ]
-                if state.status is RunStatus.FAILED and any(event.type == "run.failed" for event in events):
-                    error, exception = decode(state.error), errors_by_run.get(state.key)
-                    cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
-                    self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
+                if state.error is not None:
+                    self._report_end(state, events, errors_by_run.get(state.key))
                 if state.retrying is not None:
                     for event in (event for event in events if event.type in ("step.retrying", "run.retrying")):
                         self._report_try(state, event)
@@ -86,6 +84,16 @@ class AlertReporter:
         if requests:
             with self._errors.guard("cannot check who may answer a request"):
                 self._check_people(requests)
+
+    def _report_end(self, state: RunState, events: list[Event], exception: BaseException | None) -> None:
+        if not any(event.type in ("run.failed", "run.cancelled") for event in events):
+            return
+        if (problem := cleanup_problem(state)) is not None:
+            self._notices.unfinished_cleanup(state.id, state.workflow, problem)
+            return
+        error = decode(state.error)
+        cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
+        self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
 
     def _report_try(self, state: RunState, event: Event) -> None:
         data = decode(event.value)

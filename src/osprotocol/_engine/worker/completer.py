@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from osprotocol._engine.runs import chapters
+from osprotocol._engine.runs import chapters, cleanups
 from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
@@ -22,9 +22,10 @@ from osprotocol._runtime.failures import error_info, is_terminal, summary_of, te
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
-from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Grouped, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import ApprovalRejectedError, OSProtocolError, RunTimedOutError, StoreError
 from osprotocol.protocol.retry import RetryLater
@@ -49,8 +50,8 @@ class Completer:
 
     def end_with_result(self, attempt: Attempt, result: Any) -> None:
         """End an attempt whose code returned."""
-        if attempt.cancellation.is_delivered:
-            self._finish(attempt, c.EndCancelled(attempt.claim.epoch))
+        if attempt.cancellation.is_cleaning_up:
+            self._end_cancelled(attempt)
             return
         if attempt.replay.recorded and attempt.stop_if_unclaimed("it returned"):
             return
@@ -69,15 +70,17 @@ class Completer:
         if isinstance(error, Unwind):
             return  # the store failed, or the run is no longer ours
         if attempt.cancellation.is_delivered:
-            if isinstance(error, Exception):
-                self._log_error(attempt, "the cleanup after the cancel", error)
-            command = c.EndCancelled(attempt.claim.epoch)
-        elif attempt.stop_if_unclaimed(f"it raised {summary_of(error)}"):
+            self._end_cancelled(attempt, error)
             return
-        elif isinstance(error, ChapterEnded):
+        if attempt.stop_if_unclaimed(f"it raised {summary_of(error)}"):
+            return
+        if attempt.claim.state.cancel == "cancelling":
+            self._end_cancelled(attempt, error)
+            return
+        if isinstance(error, ChapterEnded):
             self._end_chapter(attempt, error)
             return
-        elif isinstance(error, ApprovalRejectedError):
+        if isinstance(error, ApprovalRejectedError):
             command = c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
         elif attempt.replay.crashes and attempt.stop_before_failure():
             return
@@ -90,6 +93,17 @@ class Completer:
         if isinstance(command, c.Fail):
             self.errors[attempt.claim.key] = error
         self._finish(attempt, command, causes_of(error))
+
+    def _end_cancelled(self, attempt: Attempt, error: BaseException | None = None) -> None:
+        """End a run that is cancelling, whose code has returned or raised."""
+        claim, cancellation = attempt.claim, attempt.cancellation
+        if isinstance(error, Exception):
+            is_of_cleanup = cancellation.note_error(error)
+            what = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
+            self._log_error(attempt, what, error)
+        elif cancellation.is_held_back:
+            claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
+        self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
         """End the attempt's chapter, and let the run begin the next."""
@@ -134,6 +148,9 @@ class Completer:
                 transaction.execute("return_messages", attempt.claim.key, position)
             return transaction.apply(attempt.claim.key, ending)
 
+        def end_and_report(transaction: Transaction) -> Grouped:
+            return Grouped(cleanups.report_unfinished, transaction.apply(attempt.claim.key, command).state)
+
         def done(operation: Operation) -> None:
             if self.errors:
                 self.errors.pop(attempt.claim.key, None)
@@ -147,6 +164,8 @@ class Completer:
             if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
                 self._host.writer.expect_large()  # so that its journal is read off the event loop
             attempt.out.transact(end, done)
+        elif type(command) is c.EndCancelled and command.unfinished is not None:
+            attempt.out.transact(end_and_report, done)
         else:
             attempt.out.end(command, done)
 
@@ -161,22 +180,18 @@ class Completer:
         if isinstance(error, RetryLater):
             error._is_last = attempt.claim.state.attempt > policy.retry_attempts
         self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
-        after_ms = error.after_ms if isinstance(error, RetryLater) else None
+        after_ms = _requested_delay_ms(attempt, error)
+        # A task is its step. A workflow's own rules still apply to what one of its steps asks for.
+        is_own_request = after_ms is not None and (isinstance(error, RetryLater) or attempt.claim.workflow._is_task)
         call_back = partial(self._callbacks.call_back, attempt.claim.key, run=attempt.claim.state)
-        is_undecided = again and after_ms is None
+        is_undecided = again and not is_own_request
         if is_undecided and (should_retry := self._callbacks.function_of(attempt, "retry", "should_retry")) is not None:
             again = bool(await call_back("should_retry", should_retry, error))
         if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
             await call_back("on_retry", on_retry, error, attempt.claim.state.attempt)
-        info, causes = error_info(error), causes_of(error)
-        if causes:
-            info["details"] = {"position": causes[0]}
-        if isinstance(error, RunTimedOutError):
-            info["details"] = {"timeoutMs": error.timeout_ms}
-        if is_terminal(error):
-            info.setdefault("details", {})["terminal"] = True
-        trace = traceback_of(error)
-        return c.Fail(attempt.claim.epoch, encode(info), again, self._host.ids.fraction(), after_ms, traceback=trace)
+        info = encode(_info_of(error, after_ms))
+        command = c.Fail(attempt.claim.epoch, info, again, self._host.ids.fraction(), traceback=traceback_of(error))
+        return command._replace(after_ms=after_ms) if is_own_request else command._replace(least_ms=after_ms or 0)
 
     async def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel``. Only False vetoes the cancel; an exception or five seconds of silence does not."""
@@ -221,7 +236,7 @@ class Completer:
             await self._host.processes.stop_steps_of([attempt.gate])
             error = RunTimedOutError(attempt.claim.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)
-            is_cleaning_up = attempt.cancellation.is_delivered and not attempt.gate.is_paused
+            is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.gate.is_paused
             if not (is_cleaning_up or attempt.claim.is_over):
                 self._logs.flush()
                 for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
@@ -238,6 +253,27 @@ class Completer:
             return decision
 
         attempt.out.transact(record_timeout, passed)
+
+
+def _requested_delay_ms(attempt: Attempt, error: Exception) -> int | None:
+    """Return the delay of the `RetryLater` that has ended an attempt, if one has."""
+    if isinstance(error, RetryLater):
+        return error.after_ms
+    return attempt.local(RequestedDelays).longest_ms(causes_of(error))
+
+
+def _info_of(error: Exception, after_ms: int | None) -> dict[str, Any]:
+    """Return what a run stores of its error, with the details that a retry needs."""
+    details: dict[str, Any] = {}
+    if isinstance(error, RunTimedOutError):
+        details["timeoutMs"] = error.timeout_ms
+    elif causes := causes_of(error):
+        details["position"] = causes[0]
+    if is_terminal(error):
+        details["terminal"] = True
+    if after_ms is not None:
+        details[RETRY_AFTER] = after_ms
+    return {**error_info(error), "details": details} if details else error_info(error)
 
 
 def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from osprotocol._engine.runs import retention, schedules
+from osprotocol._engine.runs import cleanups, retention, schedules
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol.errors import CorruptDatabaseError
 
@@ -102,7 +103,9 @@ class DueTimers:
             is_ours = state.owner == self._worker.key
             if not is_ours and state.owner and state.cancel_deadline and not liveness.is_surely_alive(state.owner):
                 return False, _OTHERS_DUE_US  # if its worker has died, the next one does the cleanup
-            transaction.apply(key, c.TimerDue())
+            after = transaction.apply(key, c.TimerDue()).state
+            if state.cancel_deadline and cleanup_problem(after):
+                cleanups.report_unfinished(transaction, [after])
         return is_ours, _POSTPONED_US if len(transaction.item_errors) > failed else 0
 
     def _take_schedule(self, name: str) -> bool:

@@ -109,6 +109,7 @@ class Agenda:
                 end = max(until, end - (ended - began))
         if timer.is_retry and replay.skipped is not None and replay.skipped.number >= timer.moment.event:
             end = min(end, replay.skipped.at)
+        timer.wait.expect_at(end)
         return timer if end == timer.moment.at else timer._replace(moment=timer.moment._replace(at=end))
 
     def withdraw(self, branch: Branch, wait: Wait) -> None:
@@ -220,7 +221,9 @@ class Agenda:
                 self._claim.lose(operation.error)
             self._scheduler.pump()
 
-        self._journal.out.send(c.TimerDue(), self._scheduler.expect(checked, is_busy=True, for_outcome=True))
+        self._journal.out.send(
+            c.TimerDue(ends_cleanup=False), self._scheduler.expect(checked, is_busy=True, for_outcome=True)
+        )
         return True
 
     def _must_wait(self, item: _Item, race: BranchGroup) -> bool:

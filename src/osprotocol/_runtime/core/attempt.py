@@ -170,7 +170,7 @@ class Attempt:
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
         """Start a branch whose operations have positions that begin with `prefix`."""
-        branch = Branch(prefix, parent, group, () if parent is None else parent.marks)
+        branch = Branch(prefix, parent, group, () if parent is None else parent.marks, coroutine)
         self.scheduler.add(branch, self._execute(coroutine, branch))
         return branch
 
@@ -194,6 +194,8 @@ class Attempt:
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Notify the worker that the workflow's function returned or raised."""
         self.worker.attempt_ended(self, error, result)
+        if self.gate.is_shielded is not None:
+            self.cancellation.clock.end_shield()
         if self._agenda is not None:
             self._agenda.close()
             # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
@@ -221,6 +223,7 @@ class Attempt:
             self.diagnostics.reject_operation()
         if branch.cancelled_at:
             self.journal.take_patch(branch.cancelled_at, CLEANUP)
+        branch.note_operation(call[0])
         return branch
 
     async def pass_boundary(self, branch: Branch, *, durable: bool, waits_if_held: bool = True) -> None:
@@ -241,7 +244,7 @@ class Attempt:
             if self.gate.is_blocked(branch):
                 if not waits_if_held:
                     return
-                await self.scheduler.wait_on(branch, self.gate.enqueue())
+                await self.scheduler.wait_on(branch, self.gate.enqueue(branch))
             elif cancellation.stragglers and (straggler := cancellation.predecessor_of(branch)):
                 await cancellation.wait_for(branch, straggler, self.agenda)
             elif not durable:
@@ -315,22 +318,27 @@ class Attempt:
             return  # it only waits for a step or a commit
         elif self.diagnostics.error is not None:
             self._on_idle()
-        elif scheduler.deliveries and not gate.is_paused:
+        else:
+            self._deliver_new()
+
+    def _deliver_new(self) -> None:
+        scheduler, gate = self.scheduler, self.gate
+        # A recorded outcome precedes the cancel even in a paused run, since a replay delivers in that order.
+        if scheduler.deliveries and (not gate.is_paused or "cancel" in gate.holds):
             wait, value = scheduler.deliveries.popleft()
             if wait.done():
                 self.pump()
                 return
             self.residence.activate()
             scheduler.resolve(wait, value)
-        elif gate.waiting and not gate.holds:
+        elif gate.waiting and gate.is_open:
             self.matcher.forget_new_calls()
             gate.admit()
             self.pump()  # in case no branch was waiting any more
         elif self._agenda is not None and self._agenda.deliver_next():
             self.pump()
         elif "cancel" in gate.holds:
-            # Only after the outcomes that precede it in the journal: a replay delivers in that order.
-            self._deliver_cancel(live=True)
+            self._handle_new_cancel()
         else:
             self._on_idle()
 
@@ -346,6 +354,27 @@ class Attempt:
             with suppress(Unwind):  # the store has failed
                 if is_stuck(replay, scheduler):
                     self.stop_if_unclaimed("it is waiting for something else")
+
+    def _handle_new_cancel(self) -> None:
+        """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
+        cancellation = self.cancellation
+        was_held_back = cancellation.is_held_back
+        if cancellation.is_due():
+            self._deliver_cancel(live=True)
+        elif cancellation.is_held_back and not was_held_back:
+            self._stop_exposed_steps()
+            self.pump()
+        elif was_held_back and not (self.scheduler.busy or self.scheduler.foreign):
+            self.residence.rest()
+
+    def _stop_exposed_steps(self) -> None:
+        """Stop the steps outside of the cleanup now. Their code gets the cancel after it."""
+        step_by_ref = {step.ref: step for step in self.worker.running.of(self.claim.key)}
+        self.worker.running.record_now(step_by_ref.values())
+        for branch in self.cancellation.exposed_steps():
+            assert branch.step is not None
+            step_by_ref[branch.step].stop()
+            self.scheduler.cancel_branch(branch)
 
     def _deliver_cancel(self, *, live: bool) -> None:
         if live:

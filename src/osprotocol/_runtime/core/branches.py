@@ -7,12 +7,19 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
+from types import FrameType
 from typing import Any, Protocol
 from weakref import WeakSet
 
 from osprotocol._runtime.call_sites import Call
 from osprotocol._runtime.core.claim import Claim, StepRef
-from osprotocol._runtime.core.cleanup import frames_of, frames_of_branch, handles_cancel, is_in_cleanup
+from osprotocol._runtime.core.cleanup import (
+    frames_of,
+    frames_of_branch,
+    handles_cancel,
+    is_before_finally,
+    is_in_cleanup,
+)
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 
@@ -30,10 +37,16 @@ class Wait(asyncio.Future[Any]):
     Attributes:
         position: of the operation whose outcome it is, if it is one.
         is_queued: that outcome is in the journal, and waits for its turn.
+        due_at: when a timer resolves it; 0 if none does.
     """
 
     position: str | None = None
     is_queued = False
+    due_at = 0
+
+    def expect_at(self, at: int) -> None:
+        """Note when its timer ends."""
+        self.due_at = at
 
 
 class Join(Wait):
@@ -111,8 +124,10 @@ class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
     Attributes:
+        coroutine: all that its task runs.
+        calling_task: the task of hosted code for which it performs an operation.
         code: the user's coroutine that it runs in a group; None if it is just one operation.
-        operation: the name of the last operation that this code has called.
+        operation: the name of the last operation that it has called.
         handles_cancel: it was stopped, and that operation is inside a block that cleans up.
         is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
@@ -125,6 +140,8 @@ class Branch:
     parent: Branch | None
     group: Any
     marks: tuple[Callable[[], str], ...] = ()
+    coroutine: Any = None
+    calling_task: asyncio.Task[Any] | None = None
     count: int = 0
     code: Any = None
     operation: str = ""
@@ -152,6 +169,14 @@ class Branch:
         """Note that it runs the user's coroutine, and not just one operation."""
         self.code = code
 
+    def note_operation(self, name: str) -> None:
+        """Note which operation it calls."""
+        self.operation = name
+
+    def serve(self, task: asyncio.Task[Any] | None) -> None:
+        """Note the task of hosted code that waits for its operation."""
+        self.calling_task = task
+
     def host(self, hosted: HostedCode | None) -> None:
         """Note the `ctx.host` that it waits for, or that this has ended."""
         self.hosted = hosted
@@ -166,9 +191,9 @@ class Branch:
 
     async def perform(self, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
         """Await an operation of its code, shielded from a stop if it is part of a cleanup."""
-        self.operation, self.handles_cancel = name, False
+        self.handles_cancel = False
         if self.is_stopped and self.may_clean_up and name in _SHIELDED:
-            self.is_shielded = is_in_cleanup(frames_of_branch())
+            self.is_shielded = _shields(list(frames_of_branch()))
         try:
             return await operation
         finally:
@@ -177,7 +202,7 @@ class Branch:
     def note_stop(self) -> None:
         """After a group was stopped, find out whether its code is in a cleanup, or has one to run."""
         if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
-            self.is_shielded = self.operation in _SHIELDED and is_in_cleanup(frames_of(self.code))
+            self.is_shielded = self.operation in _SHIELDED and _shields(list(frames_of(self.code)))
             self.handles_cancel = not self.is_shielded and handles_cancel(self.code)
 
     def note_cancel(self) -> None:
@@ -297,6 +322,10 @@ class Branch:
         while branch is not None and branch.group is not None and not (branch.cancelled_at or branch.is_shielded):
             yield branch.group
             branch = branch.parent
+
+
+def _shields(frames: list[FrameType]) -> bool:
+    return is_in_cleanup(frames) or is_before_finally(frames)
 
 
 def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:

@@ -9,25 +9,29 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, NoReturn, Protocol
 
-from osprotocol._foundation.clock import US_PER_MS, US_PER_S
+from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.positions import after, group_of, groups_around, is_beside
+from osprotocol._lifecycle.positions import after, group_of, groups_around, host_of, is_beside
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.claim import StepRef
+from osprotocol._runtime.core.cleanup import was_raised_in_cleanup
+from osprotocol._runtime.core.cleanup_clock import NEVER_US, CleanupClock
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.journal import Journal
+from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
+from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.replay import CANCEL, CLEANUP
-from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 
 STOPPED = "another branch has finished first or failed"
-_NEVER_US = 365 * 86_400 * US_PER_S
 
 
 @dataclass(eq=False, slots=True)
@@ -63,7 +67,11 @@ class Cancellation:
         is_delivered: the code has received the run's cancel, so whatever it does now is cleanup.
         draining: by position, the operations that a stop does not interrupt.
         threads: the calls that execute in threads, if the run may be under a concurrency limit.
+        unfinished: why the run's cleanup is incomplete, if it is. A replay finds that out again.
     """
+
+    unfinished: c.UnfinishedCleanup | None = None
+    _shield: Shield | None = None
 
     def __init__(self, journal: Journal, gate: Gate) -> None:
         self._journal, self._claim, self._gate, self._scheduler = journal, journal.claim, gate, gate.scheduler
@@ -71,8 +79,24 @@ class Cancellation:
         self.stragglers: dict[Straggler, None] = {}
         self.draining: dict[str, Draining] = {}
         self.threads: dict[asyncio.Future[Any], StepRef] = {}
+        self._stopped: set[Branch] = set()
         if journal.claim.state.cancel != "none":
             self.update()
+
+    @cached_property
+    def clock(self) -> CleanupClock:
+        """The time for the run's cleanup."""
+        return CleanupClock(self._scheduler, self._journal.out)
+
+    @property
+    def is_held_back(self) -> bool:
+        """Whether the cancel waits for a cleanup that the code had already reached."""
+        return self._shield is not None
+
+    @property
+    def is_cleaning_up(self) -> bool:
+        """Whether the run is cancelled, and whatever its code begins now is cleanup."""
+        return self.is_delivered or self._shield is not None
 
     def update(self) -> None:
         """Hold the attempt for as long as its code has yet to receive a cancel."""
@@ -88,18 +112,50 @@ class Cancellation:
         else:
             self._scheduler.pump()
 
+    def is_due(self) -> bool:
+        """Return whether a new cancel may be delivered. If a cleanup must finish first, let that continue."""
+        if self._shield is not None:
+            return not self._shield.is_needed()
+        if self._lets_hosted_code_catch_up():
+            return False
+        shield = Shield(self._scheduler, self._journal.replay, self.clock, self.draining, self._stopped)
+        if not shield.is_needed():
+            return True
+        self._shield = shield
+        self._gate.shield(shield.covers)
+        self.clock.begin_shield()
+        self._record_wait()
+        for until in shield.retry_delays():
+            self.clock.exclude_retry_delay(until)
+        return False
+
+    def exposed_steps(self) -> list[Branch]:
+        """Return the branches whose steps stop although the cancel is held back. Hosted code stops its own."""
+        assert self._shield is not None
+        executing = (branch for branch in self._scheduler.branches.values() if branch.step is not None)
+        return [branch for branch in executing if not (self._shield.covers(branch) or host_of(branch.position))]
+
+    def _lets_hosted_code_catch_up(self) -> bool:
+        return any(branch.hosted.catches_up() for branch in self._scheduler.branches.values() if branch.hosted)
+
     def deliver(self, *, live: bool) -> bool:
         """Cancel the workflow's code. Return False instead if hosted code must first react to an outcome."""
-        hosted = [one.hosted for one in self._scheduler.branches.values() if one.hosted]
-        if any(one.catches_up() for one in hosted):
+        if self._lets_hosted_code_catch_up():
             return False
+        if self.unfinished is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
+            self.unfinished = c.UnfinishedCleanup(problem)
+        if self._shield is not None:
+            self._shield = None
+            self._gate.end_shield()
+            self.clock.end_shield()
+            self._record_wait()  # the handlers get a period of their own
         self.is_delivered = True
         self.update()
         if live:
             with suppress(Unwind):
                 self._journal.record(c.Entry(CANCEL))
                 self._journal.residence.activate()
-        if hosted:
+        if any(branch.hosted for branch in self._scheduler.branches.values()):
             self._gate.let_cancel_spread()
         assert self._scheduler.root is not None
         self._scheduler.cancel_branch(self._scheduler.root)
@@ -107,8 +163,23 @@ class Cancellation:
 
     async def wait_for_stop(self, branch: Branch) -> NoReturn:
         """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
-        await self._scheduler.wait_on(branch, Wait(), is_busy=True)
+        if branch.is_stopped and self.is_held_back:
+            raise BranchStopped  # as in a replay, where the step does not begin again
+        self._stopped.add(branch)
+        try:
+            await self._scheduler.wait_on(branch, Wait(), is_busy=not self.is_held_back)
+        finally:
+            self._stopped.remove(branch)
         raise AssertionError("only an exception ends this wait")
+
+    def note_error(self, error: BaseException) -> bool:
+        """Note an error with which code ends, and return whether it means that the run's cleanup has failed."""
+        if self._claim.state.cancel != "cancelling" or not isinstance(error, Exception):
+            return False
+        has_failed = self.is_delivered or was_raised_in_cleanup(error)
+        if has_failed and self.unfinished is None:
+            self.unfinished = c.UnfinishedCleanup(f"it raised {summary_of(error)}", type(error).__name__)
+        return has_failed
 
     def set_draining(self, position: str, operation: Draining | None) -> None:
         """Note that a branch begins or stops waiting for such an operation."""
@@ -152,16 +223,12 @@ class Cancellation:
                 state = None if state.parent is None else self._journal.read(load, state.parent)
         return False
 
-    def cleanup_us(self) -> int:
-        """Return the time that a run has for its cleanup."""
-        return parse_policy(self._claim.state.policy).graceful_timeout_ms * US_PER_MS
-
     def add_thread(self, position: str, step: str, ended: asyncio.Future[Any]) -> None:
         """Wait for the thread of a step: until it ends under a concurrency limit, and else for the cleanup time."""
         if self.has_concurrency_limit():
             straggler = Straggler(position, step, is_thread=True, keeps_slot=True)
         else:
-            time_us = self.cleanup_us()
+            time_us = self.clock.period_us
             straggler = Straggler(position, f"step {step}", self._claim.owner.clock.now() + time_us, is_thread=True)
             # A virtual clock stands still while the attempt is busy.
             timer = self._scheduler.loop.call_later(time_us / US_PER_S, self._give_up, straggler)
@@ -178,7 +245,7 @@ class Cancellation:
         if state.children_moving + state.children_waiting == 0 or position in self._journal.replay.answered:
             return
         since = self._journal.replay.cancelled_at or self._claim.owner.clock.now()
-        straggler = Straggler(position, f"child run {name}", since + self.cleanup_us())
+        straggler = Straggler(position, f"child run {name}", since + self.clock.period_us)
         self.stragglers[straggler] = None
         # It is also called when the child's cleanup is held.
         answered = self._journal.replay.answered
@@ -195,7 +262,7 @@ class Cancellation:
             return
         del self.stragglers[straggler]
         straggler.on_end()
-        if straggler.keeps_slot or (straggler.waits and self.is_delivered and not self.stragglers):
+        if straggler.keeps_slot or (straggler.waits and self.is_cleaning_up and not self.stragglers):
             self._record_wait()
         for wait in straggler.waits:
             self._journal.residence.activate()
@@ -212,14 +279,14 @@ class Cancellation:
     def _record_wait(self) -> None:
         step = next((one.what for one in self.stragglers if one.keeps_slot), None)
         until = max((one.until or 0 for one in self.stragglers), default=0)
-        self._journal.out.send(c.AwaitStopped(self._claim.epoch, step, until))
+        self.clock.restart(until, step)
 
     @contextmanager
     def cleanup_clock_stopped(self, *, is_alone: bool) -> Iterator[None]:
         """Keep the wait for a thread or process that other runs have from using up the time for a cleanup."""
-        stops = self.is_delivered and is_alone and not self.stragglers
+        stops = self.is_cleaning_up and is_alone and not self.stragglers
         if stops:
-            self._journal.out.send(c.AwaitStopped(self._claim.epoch, None, self._claim.owner.clock.now() + _NEVER_US))
+            self.clock.restart(self._claim.owner.clock.now() + NEVER_US)
         try:
             yield
         finally:
@@ -241,7 +308,7 @@ class Cancellation:
         straggler.waits.append(wait)
         if until is not None:
             agenda.add_timer(until, self._claim.state.paused_us, self._claim.seen + 1, branch, wait)
-            if self.is_delivered and until > self._awaited_until:
+            if self.is_cleaning_up and until > self._awaited_until:
                 self._awaited_until = max(one.until or 0 for one in self.stragglers)
                 self._record_wait()
         await self._scheduler.wait_on(branch, wait)
@@ -249,7 +316,7 @@ class Cancellation:
 
     async def wait_before_end(self, root: Branch, agenda: Agenda) -> None:
         """Wait for the stragglers whose successor is in another run: the next in line, or the parent's cleanup."""
-        is_awaited = self.is_delivered and (self._claim.state.parent is not None or self.has_concurrency_limit())
+        is_awaited = self.is_cleaning_up and (self._claim.state.parent is not None or self.has_concurrency_limit())
         while straggler := next((one for one in self.stragglers if one.keeps_slot or is_awaited), None):
             try:
                 await self.wait_for(root, straggler, agenda)

@@ -8,12 +8,14 @@ import dis
 import gc
 import os
 import sys
+import traceback
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import takewhile
 from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
 from typing import Any, NamedTuple
 
+from osprotocol._foundation.packages import is_infrastructure
 from osprotocol.context import Context
 
 _RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
@@ -22,6 +24,7 @@ _DRIVER = f"{__package__}.driver"
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
 _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
+_CANCEL_CLASSES = ("BaseException", "CancelledError")
 _SKIPPED_OPCODES = ("NOP", "EXTENDED_ARG")
 _IDLE_EXITS = (contextlib.suppress.__exit__, contextlib.nullcontext.__exit__, contextlib.nullcontext.__aexit__)
 _ASYNCIO_EXITS = (asyncio.Lock.__aexit__, asyncio.Timeout.__aexit__, contextlib.nullcontext.__aexit__)
@@ -46,6 +49,23 @@ class _Cleanup(NamedTuple):
     has_other: bool
     async_managers: int
     handles_cancel: bool
+
+
+class _Handler(NamedTuple):
+    """A `finally` block, or all `except` clauses of a statement.
+
+    Attributes:
+        is_finally: it runs after any exception.
+        awaits: those of its `lines` that await.
+        guarded: the lines from which an exception leads to it.
+    """
+
+    offset: int
+    is_finally: bool
+    catches_cancel: bool
+    lines: set[int | None]
+    awaits: set[int | None]
+    guarded: set[int | None]
 
 
 def has_cleanup(awaitable: Any) -> bool:
@@ -103,13 +123,55 @@ def frames_of(coroutine: Any) -> Iterator[FrameType]:
     )
 
 
+def frames_of_workflow(coroutine: Any) -> Iterator[FrameType]:
+    """As `frames_of`, for our coroutine that calls the workflow's function."""
+    return frames_of(getattr(coroutine, "cr_await", None))
+
+
+def application_frames(task: asyncio.Task[Any]) -> Iterator[FrameType]:
+    """Yield the user's frames in a task of hosted code. Frameworks do ordinary work when a context manager exits."""
+    return (frame for frame in frames_of(task.get_coro()) if not is_infrastructure(frame.f_globals.get("__name__", "")))
+
+
 def is_in_cleanup(frames: Iterable[FrameType]) -> bool:
     """Return whether code awaits in a `finally` block, or in the exit of a context manager."""
     return any(
-        one.f_code.co_name == "__aexit__"
-        or any(one.f_lineno in lines for lines in _awaits_in_finally(one.f_code).values())
-        for one in frames
+        frame.f_code.co_name == "__aexit__"
+        or any(frame.f_lineno in block.awaits for block in _finally_blocks(frame.f_code))
+        for frame in frames
     )
+
+
+def is_before_finally(frames: Iterable[FrameType]) -> bool:
+    """Return whether code awaits in a `try` statement whose `finally` block is still to come."""
+    return any(frame.f_lineno in block.guarded for frame in frames for block in _finally_blocks(frame.f_code))
+
+
+def is_in_handler(frames: Iterable[FrameType]) -> bool:
+    """Return whether code awaits while it handles an exception."""
+    return any(frame.f_lineno in handler.awaits for frame in frames for handler in _handlers_in(frame.f_code))
+
+
+def is_in_cancel_handler(frames: Iterable[FrameType]) -> bool:
+    """Return whether code awaits while it handles an exception in a `try` statement that would also catch a cancel."""
+    return any(
+        handler.catches_cancel and frame.f_lineno in handler.awaits
+        for frame in frames
+        for handler in _handlers_in(frame.f_code)
+    )
+
+
+def was_raised_in_cleanup(error: BaseException) -> bool:
+    """Return whether an error comes from a block that `is_in_cleanup`, or from an operation in an `except` block."""
+    for frame, line in traceback.walk_tb(error.__traceback__):
+        if frame.f_code.co_filename.startswith(_RUNTIME):
+            continue
+        around = [handler for handler in _handlers_in(frame.f_code) if line in handler.lines]
+        if frame.f_code.co_name == "__aexit__" or any(
+            handler.is_finally or line in handler.awaits for handler in around
+        ):
+            return True
+    return False
 
 
 def handles_cancel(coroutine: Any) -> bool:
@@ -176,8 +238,8 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
             managers += 1
             async_managers += handler[1].opname == "GET_AWAITABLE"
             continue
-        catches = _may_catch(handler, "BaseException", "CancelledError") and not _may_catch(handler)
-        handles_cancel |= catches or first.offset in _awaits_in_finally(code)
+        catches = _may_catch(handler, *_CANCEL_CLASSES) and not _may_catch(handler)
+        handles_cancel |= catches or any(block.offset == first.offset for block in _finally_blocks(code))
         if handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
             contexts.append(handler[0].argval)
         elif _may_catch(handler, "BaseException"):
@@ -185,31 +247,48 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
     return _Cleanup(managers, tuple(contexts), has_other, async_managers, handles_cancel)
 
 
+def _finally_blocks(code: CodeType) -> list[_Handler]:
+    return [handler for handler in _handlers_in(code) if handler.is_finally]
+
+
 @lru_cache(maxsize=1_024)
-def _awaits_in_finally(code: CodeType) -> dict[int, set[int | None]]:
-    """Return the lines that await in a `finally` block, by the offset of its handler."""
+def _handlers_in(code: CodeType) -> list[_Handler]:
+    """Return the `finally` blocks of a function, and the `except` clauses of each `try` statement."""
     bytecode = dis.Bytecode(code)
-    instructions = [one for one in bytecode if one.opname not in _SKIPPED_OPCODES]
+    instructions = [instruction for instruction in bytecode if instruction.opname not in _SKIPPED_OPCODES]
     table: list[Any] = bytecode.exception_entries  # type: ignore[attr-defined]
-    target_by_offset = {offset: one.target for one in table for offset in range(one.start, one.end)}
+    target_by_offset = {offset: entry.target for entry in table for offset in range(entry.start, entry.end)}
     # The compiler protects the body of each handler with another one.
-    handler_by_protector = {
-        target_by_offset[one.offset]: one.offset
-        for index, one in enumerate(instructions, 1)
-        if one.opname == "PUSH_EXC_INFO"
-        and instructions[index].opname != "WITH_EXCEPT_START"
-        and _may_catch(instructions[index:])
-    }
-    found: dict[int, set[int | None]] = {}
-    for one in instructions:
-        offset, visited = one.offset, set[int]()
-        while one.opname == "YIELD_VALUE" and offset in target_by_offset and offset not in visited:
-            visited.add(offset)
-            if (offset := target_by_offset[offset]) in handler_by_protector:
-                found.setdefault(handler_by_protector[offset], set()).add(
-                    one.positions.lineno if one.positions else None
-                )
-    return found
+    handler_by_protector = {target_by_offset[handler.offset]: handler for handler in _empty_handlers(instructions)}
+    for instruction in instructions:
+        line = instruction.positions.lineno if instruction.positions else None
+        for source, target in _jumps_of_exception(instruction.offset, target_by_offset):
+            handler = handler_by_protector.get(target)
+            if handler is None:
+                continue
+            if source == handler.offset:  # the exception has only just entered it
+                handler.guarded.add(line)
+                continue
+            handler.lines.add(line)
+            if instruction.opname == "YIELD_VALUE":
+                handler.awaits.add(line)
+    return list(handler_by_protector.values())
+
+
+def _jumps_of_exception(offset: int, target_by_offset: dict[int, int]) -> Iterator[tuple[int, int]]:
+    """Yield the jumps from an instruction through the exception table, if every handler raised at once."""
+    visited = set[int]()
+    while offset in target_by_offset and offset not in visited:
+        visited.add(offset)
+        yield offset, target_by_offset[offset]
+        offset = target_by_offset[offset]
+
+
+def _empty_handlers(instructions: list[dis.Instruction]) -> Iterator[_Handler]:
+    for index, first in enumerate(instructions, 1):
+        if first.opname == "PUSH_EXC_INFO" and instructions[index].opname != "WITH_EXCEPT_START":
+            body = instructions[index:]
+            yield _Handler(first.offset, _may_catch(body), _may_catch(body, *_CANCEL_CLASSES), set(), set(), set())
 
 
 def _may_catch(handler: list[dis.Instruction], *names: str) -> bool:

@@ -29,7 +29,10 @@ class Gate:
         holds: nothing starts unless it is empty.
         is_paused: one of them may last, so new outcomes are not delivered either, and the run can be parked.
         waiting: the branches at the gate.
+        is_shielded: while the run's cancel is held back, tells the branches that may pass it.
     """
+
+    is_shielded: Callable[[Branch], bool] | None = None
 
     def __init__(self, scheduler: Scheduler, replay: Replay) -> None:
         self.scheduler, self._claim, self._replay = scheduler, scheduler.claim, replay
@@ -75,17 +78,40 @@ class Gate:
     def is_blocked(self, branch: Branch) -> bool:
         """Return whether the branch may start nothing now, even if everything is committed."""
         replay = self._replay
-        if self.holds or self._claim.is_over or replay.cursor < len(replay.order) or replay.unclaimed:
+        if self.holds and (not self.is_open or self._awaits_cancel(branch)):
+            return True
+        if self._claim.is_over or replay.cursor < len(replay.order) or replay.unclaimed:
             return True
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the holds let any branch pass."""
+        return not self.holds or (self.is_shielded is not None and self.holds == {"cancel"})
+
+    def _awaits_cancel(self, branch: Branch) -> bool:
+        return self.is_shielded is not None and not self.is_shielded(branch)
+
+    def shield(self, is_shielded: Callable[[Branch], bool]) -> None:
+        """Let some branches pass the cancel. The others are not `waiting` meanwhile."""
+        self.is_shielded = is_shielded
+        self._exposed: list[Wait] = []
+
+    def end_shield(self) -> None:
+        """Treat all branches alike again."""
+        self.is_shielded = None
+        self.waiting = [*self._exposed, *(self.waiting or ())]
 
     @property
     def lets_finish(self) -> bool:
         """Whether code may see the outcome of its step in spite of the holds: in a paused queue, a run may end."""
         return self.holds == {"queue"} and not self.waiting
 
-    def enqueue(self) -> Wait:
+    def enqueue(self, branch: Branch | None = None) -> Wait:
         """Return a wait that `admit` resolves."""
+        if branch is not None and self._awaits_cancel(branch):
+            self._exposed.append(Wait())
+            return self._exposed[-1]
         self.waiting = self.waiting or []
         self.waiting.append(Wait())
         return self.waiting[-1]

@@ -88,7 +88,7 @@ class Residence:
         may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
         if gate.holds & {"shutdown", "queue"}:
             self.park_now()
-        elif may_linger or (state.cancel == "cancelling" and wake_at is not None):
+        elif may_linger or self._keeps_cleanup():
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")
@@ -99,6 +99,12 @@ class Residence:
         # Cleanup whose request is about to be rejected would be claimed again at once, for ever.
         elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
+
+    def _keeps_cleanup(self) -> bool:
+        """Return whether a cleanup has a timer. Parked, it would be claimed again at once, with a new deadline."""
+        if self._claim.state.cancel != "cancelling":
+            return False
+        return self._gate.is_shielded is not None or self._outlook()[0] is not None
 
     def activate(self, *, is_stored: bool = False) -> None:
         """Mark the run as executing again. If that `is_stored`, nothing is sent."""
@@ -121,8 +127,8 @@ class Residence:
     def park(self) -> None:
         """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
         claim, scheduler = self._claim, self.scheduler
-        if claim.state.cancel == "cancelling" and self._outlook()[0] is not None:
-            return  # a cleanup that sleeps would be claimed again at once, each time with a new deadline
+        if self._keeps_cleanup():
+            return
         self._stop_lingering()
         if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._replay.is_over:
             return

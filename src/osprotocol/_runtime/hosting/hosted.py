@@ -227,6 +227,7 @@ class Hosted:
         self._open[branch] = group
         attempt.replay.unclaimed.pop(f"{prefix}1", None)
         self._callers.add(task := asyncio.current_task())
+        branch.serve(task)
         self._note_activity()
         try:
             value = await outcome
@@ -244,6 +245,7 @@ class Hosted:
             raise
         finally:
             self._callers.discard(task)
+            branch.serve(None)
             self._unclaimed.discard(outcome)
             if branch in self._open:
                 self._withdraw(branch, group)

@@ -43,6 +43,7 @@ from osprotocol._runtime.operations.lookups import fetch, fetched, find
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, load, take_reusable
 from osprotocol._runtime.records import Previous, Recorded, is_decided
+from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
@@ -174,7 +175,7 @@ class _ChildCall(RunCall):
         held = next((one for one in attempt.replay.held_children if self.id in (one.value or "")), None)
         if held is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
             entry = self.entry("child.completed", lost_outcome(self.id))
-            until = held.at + attempt.cancellation.cleanup_us()
+            until = held.at + attempt.cancellation.clock.period_us
             attempt.agenda.add_timer(until, attempt.claim.state.paused_us, held.number, self.branch, self.wait, entry)
 
     def finish(self, outcome: str | None) -> None:
@@ -369,7 +370,7 @@ def _start(child: _ChildCall, previous: Previous | None) -> None:
     attempt, parent = child.attempt, child.attempt.claim.state
     start = child.start_command()
     entry = child.entry("child.started", encode({"runId": start.id}))
-    child.id, is_cleanup = start.id, attempt.cancellation.is_delivered
+    child.id, is_cleanup = start.id, attempt.cancellation.is_cleaning_up
 
     def begin(transaction: Transaction) -> Any:
         child.key = 0  # a try that was not committed may have set it
@@ -411,6 +412,7 @@ def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
         first_release.restore_text(failure)
     failure.__cause__ = RecordedTraceback(error["traceback"]) if error.get("traceback") else None
     failure._cancel_reason = outcome.get("reason")
+    child.attempt.local(RequestedDelays).note(position, error.get("details") or {})
     failure.__osp_position__ = position  # type: ignore[attr-defined]
     failure.__osp_terminal__ = is_decided(outcome)  # type: ignore[attr-defined]
     raise failure

@@ -33,10 +33,19 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
     ):
         count = len(reusable)
         await _let_others_claim(attempt, branch)
-    if not found and attempt.caller.has_read_new_id and any(reusable.with_name(call.kind, call.name)):
+    if not found and any(reusable.with_name(call.kind, call.name)):
+        _warn_of_repeat(attempt, call)
+    return min(found, key=lambda one: len(call.differing(one.recorded) or ()), default=None)
+
+
+def _warn_of_repeat(attempt: Attempt, call: OperationCall) -> None:
+    """Warn if a call that is executed may be one that an earlier attempt made with other data."""
+    if attempt.caller.has_read_new_id:
         text = f"{call.description} has other data than in the earlier run, and is repeated if that derives from ctx.id"
         attempt.claim.warn_once(f"{text}; {NEW_ID}")
-    return min(found, key=lambda one: len(call.differing(one.recorded) or ()), default=None)
+    if attempt.cancellation.is_delivered:
+        text = f"{call.description} ran in the failed attempt, and the cleanup repeats it with a new idempotency key"
+        attempt.claim.warn_once(f"{text}; to avoid that, pass the same arguments after a failure and after a cancel")
 
 
 async def _let_others_claim(attempt: Attempt, branch: Branch) -> None:

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from osprotocol._foundation import limits
+from osprotocol._lifecycle.positions import after
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import BESIDE, Branch, BranchGroup, Join, causes_of
@@ -111,8 +112,11 @@ class FanOut(BranchGroup):
                 operation = ContextOperation(attempt, "ctx.host", host, operation, None)
             if type(operation) is not ContextOperation:
                 branch.run_code(operation)
+            has_lost_before = self.is_race and self._has_lost_before(branch)
             self.outcomes[number] = await operation
             if self.is_race and not self.is_stopped:
+                if has_lost_before:
+                    self._warn_of_new_winner(branch)
                 self.winner = number
                 stop(attempt, self)
         except (BranchStopped, Unwind) as signal:
@@ -122,24 +126,49 @@ class FanOut(BranchGroup):
             signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
         except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
             self.outcomes[number] = error
-            stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
-            if stops and not self.is_stopped:
-                self.failure = error
-                stop(attempt, self)
-            elif branch.cancelled_at or (branch.code and self.is_stopped):
-                self._note_stopped_by(branch, error)
+            self._on_error(branch, error)
         finally:
-            if (continuing := attempt.replay.continuing) and not isinstance(self.failure, ChapterEnded):
-                attempt.replay.set_continuing(at for at in continuing if not at.startswith(branch.prefix))
-            self._left -= 1
-            if self._progress is not None:
-                self._progress.count()
-            self._begin_next(make)
-            if self._left == 0 and self._wait is not None:
-                if attempt.scheduler.pacer is None:
-                    attempt.scheduler.resolve(self._wait)
-                else:  # after the branches that are already queued to start
-                    attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._wait)])
+            self._on_end(branch, make)
+
+    def _has_lost_before(self, branch: Branch) -> bool:
+        """Return whether an earlier attempt got past this race without an outcome of that branch."""
+        replay, first = self._attempt.replay, f"{branch.prefix}1"
+        has_outcome = replay.reusable.at(first) or self._attempt.journal.has_outcome(first)
+        return bool(replay.reusable.at(after(self.position))) and not has_outcome
+
+    def _warn_of_new_winner(self, branch: Branch) -> None:
+        if branch.operation.startswith("ctx.wait_for"):  # a sleep leaves no outcome, and other operations lose again
+            text = f"{branch.operation} wins the ctx.first at position {self.position}, which it lost before the retry"
+            self._attempt.claim.warn_once(f"{text}; check whether the steps that followed then must be undone")
+
+    def _on_error(self, branch: Branch, error: BaseException) -> None:
+        attempt = self._attempt
+        if self._is_closed or attempt.cancellation.is_held_back:
+            attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
+        # After that cancel, each branch is in its own cleanup. Up to 0.4.0, one that failed stopped the others.
+        is_cancelled = self._is_closed and attempt.cancellation.is_delivered
+        if is_cancelled and self.position not in attempt.replay.cleaned_groups:
+            return
+        stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
+        if stops and not self.is_stopped:
+            self.failure = error
+            stop(attempt, self)
+        elif branch.cancelled_at or (branch.code and self.is_stopped):
+            self._note_stopped_by(branch, error)
+
+    def _on_end(self, branch: Branch, make: _Make) -> None:
+        attempt = self._attempt
+        if (continuing := attempt.replay.continuing) and not isinstance(self.failure, ChapterEnded):
+            attempt.replay.set_continuing(at for at in continuing if not at.startswith(branch.prefix))
+        self._left -= 1
+        if self._progress is not None:
+            self._progress.count()
+        self._begin_next(make)
+        if self._left == 0 and self._wait is not None:
+            if attempt.scheduler.pacer is None:
+                attempt.scheduler.resolve(self._wait)
+            else:  # after the branches that are already queued to start
+                attempt.scheduler.pace([partial(attempt.scheduler.resolve, self._wait)])
 
     def _close(self) -> list[Branch]:
         self._is_closed = True

@@ -14,6 +14,7 @@ from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.replay import KEY, RUN
+from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._values.tagged.data import name_of, subclass_named
 from osprotocol._values.tagged.exceptions import dump_exception, load_exception, with_text
 from osprotocol.errors import (
@@ -25,18 +26,12 @@ from osprotocol.errors import (
     TerminalError,
     WorkflowDefinitionError,
 )
+from osprotocol.protocol.retry import RetryLater
 
 
 def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
     """Return the record of the error with which a step fails for good."""
-    info = {**error_info(error), "attempts": attempts}
-    if call.remark is not None:
-        info["message"] = f"{info['message']} ({call.remark})"
-    if call.key is not None:
-        info[KEY] = call.key
-    is_used_up = call.definition.options.at_most_once and not call.is_unstarted
-    if isinstance(error, TerminalError | BudgetExceededError) or is_used_up:
-        info["terminal"] = True
+    info = _facts_of(call, error, attempts)
     if isinstance(error, Withdrawn):
         return info  # never delivered to code: `ctx.host` recognizes it by its name
     info |= call.excerpt(attempts)
@@ -56,6 +51,21 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
             return {**info, "type": InvalidValueError.__name__, "message": text, "terminal": True}
         call.attempt.claim.warn_once(text)
     return info | kept
+
+
+def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
+    """Return what people and retries need to know about a failure."""
+    info = {**error_info(error), "attempts": attempts}
+    if call.remark is not None:
+        info["message"] = f"{info['message']} ({call.remark})"
+    if call.key is not None:
+        info[KEY] = call.key
+    is_used_up = call.definition.options.at_most_once and not call.is_unstarted
+    if isinstance(error, TerminalError | BudgetExceededError) or is_used_up:
+        info["terminal"] = True
+    if isinstance(error, RetryLater):
+        info[RETRY_AFTER] = error.after_ms
+    return info
 
 
 def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None = None) -> Exception:
@@ -86,6 +96,7 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     if cause is not None:
         failed_steps[cause] = FailedStep(call.name, info["type"], info["message"], copy)
     BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
+    call.attempt.local(RequestedDelays).note(call.position, info)
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
     return failure
 

@@ -89,7 +89,7 @@ def _may_wait(attempt: Attempt, slots: Slots | None) -> bool:
 async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool:
     """Wait for a slot and take it. Return False, without a slot, if the step may no longer begin by then."""
     scheduler, cancellation, running = attempt.scheduler, attempt.cancellation, attempt.worker.running
-    is_alone = cancellation.is_delivered and not (slots.has_waiting(scheduler) or running.of(attempt.claim.key))
+    is_alone = cancellation.is_cleaning_up and not (slots.has_waiting(scheduler) or running.of(attempt.claim.key))
     with cancellation.cleanup_clock_stopped(is_alone=is_alone), ExitStack() as unless_it_begins:
         await slots.wait(scheduler, branch)
         unless_it_begins.callback(slots.release)

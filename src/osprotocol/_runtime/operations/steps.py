@@ -237,6 +237,7 @@ async def _leaves_no_outcome(call: StepCall, cut_off: Try, error: Exception) -> 
     if attempt.claim.is_over:
         raise Unwind from None
     if cut_off.is_stopped:
+        call.branch.uncancel()
         await attempt.cancellation.wait_for_stop(call.branch)
     if isinstance(error, StepTimedOutError) or not is_worker_stopping(attempt):
         return False
@@ -284,8 +285,7 @@ async def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
 async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
     """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
     attempt, retry = call.attempt, call.definition.options.retry
-    text, ref = f"step {call.name} failed (try {failures}): {summary_of(error)}", (call.name, call.position)
-    attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
+    _log_failed_try(call, error, failures, trace)
     if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
         return False
     call_back = partial(attempt.worker.call_back, attempt.claim.key)
@@ -298,7 +298,7 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
     else:
         return False
     if not call.rewind(error):
-        attempt.claim.log("warning", f"step {call.name} is {call.remark}", ref)
+        attempt.claim.log("warning", f"step {call.name} is {call.remark}", (call.name, call.position))
         return False
     until = attempt.worker.clock.now() + delay
     data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.claim.state.paused_us}
@@ -311,6 +311,15 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
             await call_back("on_retry", retry.on_retry, error, failures)
         await _delay(call, until, paused_us, event)
     return True
+
+
+def _log_failed_try(call: StepCall, error: Exception, number: int, trace: str | None) -> None:
+    ref = call.name, call.position
+    if isinstance(error, RetryLater) and not error._is_last:
+        call.attempt.claim.log("info", f"step {call.name} {error} (try {number})", ref)
+    else:
+        text = f"step {call.name} failed (try {number}): {summary_of(error)}"
+        call.attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
 
 
 @contextmanager
@@ -335,4 +344,6 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
         return
     wait = Wait()
     attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
+    if attempt.cancellation.is_cleaning_up:
+        attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
     await attempt.scheduler.outcome(call.branch, call.position, wait)

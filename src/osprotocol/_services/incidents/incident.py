@@ -11,7 +11,7 @@ from osprotocol.protocol._queues import QueueHealth
 Kind = Literal[
     "no-worker", "deadlock", "jammed", "worker", "hung", "retrying", "stopped", "backlog", "limited", "paused",
     "schedule", "failed", "expired", "timed-out", "callback", "unanswerable", "refused", "skipped", "webhook",
-    "notification",
+    "notification", "cleanup",
 ]  # fmt: skip
 Severity = Literal["critical", "warning", "info"]
 """``info`` can be part of a healthy day: it is shown, and neither sent nor alerted on."""

@@ -19,7 +19,7 @@ from osprotocol._services.incidents.incident import LASTING, Incident, Kind, Sev
 from osprotocol._services.incidents.silences import Silence
 from osprotocol._services.incidents.survey import Survey
 from osprotocol._services.notifications.recipients import PUSH
-from osprotocol._store.tallies import Counted, merged
+from osprotocol._store.tallies import Counted, Tally, merged
 from osprotocol._text.format import count, duration, listed
 from osprotocol._text.status import failed_try, next_try, with_reason, without_hidden_child
 from osprotocol.protocol._queues import QueueHealth, pauses_in
@@ -36,6 +36,7 @@ _COUNTED: Final[dict[Counted, tuple[str, str, int | None]]] = {
     "failed": ("{runs} of {name} failed", "see 'osp failures'", 1),
     "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=", 3),
     "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout", 3),
+    "cleanup": ("{cleanups} of {name} did not finish", "read the log of each run, and do the rest by hand", 1),
     "callback": ("{callbacks} of {name} failed", "see the workers' logs; a callback is not called again", 1),
     "refused": ("Receiver {name} refused {deliveries}", "correct that, and have the service send them again", 3),
     "skipped": ("Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", None),
@@ -272,22 +273,31 @@ def _counted(survey: Survey) -> Iterator[Incident]:
     stored = {(one.kind, one.subject): one.times for one in survey.losses}
     for one in merged([*survey.losses, *(one for one in survey.tallies if one.kind in _COUNTED)]):
         (summary, remedy, enough), workflow = _COUNTED[one.kind], survey.workflow_of(one)
-        nouns = {"runs": "run", "callbacks": "callback", "deliveries": "delivery"}
+        nouns = {"runs": "run", "cleanups": "cleanup", "callbacks": "callback", "deliveries": "delivery"}
         words = {plural: count(one.times, noun, plural) for plural, noun in nouns.items()}
         deleted = one.times - stored.get((one.kind, one.subject), 0) if "{runs}" in summary else 0
         gone = f"{count(deleted, 'run is', 'runs are')} already deleted" if deleted else ""
-        reason, path = one.reason, f"runs?workflow={quote(one.subject)}" if one.kind == "callback" else ""
+        reason = one.reason
         if one.kind == "expired" and not any(workflow in worker.workflows for worker in survey.workers or ()):
             reason = "no running worker serves its queue"
         if one.kind == "failed" and deleted:
             remedy = "see the workers' logs; a longer keep= lets you retry such runs"
-        if (one.kind, one.subject) in stored:
-            path = f"runs?status={'failed' if one.kind == 'failed' else 'cancelled'}&workflow={quote(one.subject)}"
+        path = _path_of(one, is_stored=(one.kind, one.subject) in stored)
         yield Incident(
             one.kind, one.subject, one.times, to_datetime(one.first_at), _warning_if(enough and one.times >= enough),
             summary.format(name=one.subject, **words), remedy, path, "; ".join(filter(None, (reason, gone))),
             deleted=deleted,
         )  # fmt: skip
+
+
+def _path_of(tally: Tally, *, is_stored: bool) -> str:
+    """Return the list that has the runs of a tally; "" if there is none."""
+    workflow = f"workflow={quote(tally.subject)}"
+    if is_stored:
+        return f"runs?status={'failed' if tally.kind == 'failed' else 'cancelled'}&{workflow}"
+    if tally.kind == "cleanup":
+        return f"runs?status=cancelled&children=too&{workflow}"
+    return f"runs?{workflow}" if tally.kind == "callback" else ""
 
 
 def _unanswerable(survey: Survey) -> Iterator[Incident]:

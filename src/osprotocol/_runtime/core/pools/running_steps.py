@@ -154,10 +154,10 @@ class RunningStep(CurrentStep):
 
     @property
     def cancelled(self) -> threading.Event:
-        if self._cancelled is None:
-            with _signalling:
-                self._cancelled = self._cancelled or _StopSignal()
-        return self._cancelled
+        with _signalling:
+            if self._cancelled is None:
+                self._cancelled = _StopSignal()
+            return self._cancelled
 
     @property
     def has_seen_stop(self) -> bool:

@@ -39,6 +39,8 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
         return RowDetail(f"Damaged: {run.damaged}", is_bad=True)
     if run.status is RunStatus.FAILED:
         return RowDetail(cause_in(error_text(run)))
+    if run.error is not None:  # of its cleanup
+        return RowDetail(run.error.message, is_bad=True)
     if run.status.is_final or run.cancelling:
         return RowDetail(run.cancel_reason or "")
     if run.stuck:

@@ -1,0 +1,66 @@
+"""`CleanupClock`: the time that a cancelled run has for its cleanup, and the waits that do not use it up."""
+
+from __future__ import annotations
+
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Timer
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import Policy, parse_policy
+from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.core.write_buffer import WriteBuffer
+
+NEVER_US = 365 * 86_400 * US_PER_S
+_RETRY_DELAYS_US = 3_600 * US_PER_S
+"""Under the default limit, the retry delays of steps do not count until they add up to this."""
+
+
+class CleanupClock:
+    """Moves the stored deadline, at which the run ends. A `Shield` has one period before that of the handlers.
+
+    Attributes:
+        shield_ends_at: when the cancel is raised in shielded code; None unless it is being held back.
+    """
+
+    def __init__(self, scheduler: Scheduler, out: WriteBuffer) -> None:
+        self._scheduler, self._out, self._claim = scheduler, out, out.claim
+        limit_ms = parse_policy(out.claim.state.policy).graceful_timeout_ms
+        self.period_us = limit_ms * US_PER_MS
+        self._delays_left_us = _RETRY_DELAYS_US if limit_ms == Policy().graceful_timeout_ms else 0
+        self._delayed_until = 0
+        self.shield_ends_at: int | None = None
+        self._alarm: Timer | None = None
+
+    def begin_shield(self) -> None:
+        """Start the period of the shielded code. `restart` stores that."""
+        self._end_shield_at(self._claim.owner.clock.now() + self.period_us)
+
+    def end_shield(self) -> None:
+        """End that period, with the retry delays in it."""
+        self._end_shield_at(None)
+        self._delayed_until = 0
+
+    def restart(self, until: int, abandoned_step: str | None = None) -> None:
+        """Begin the current period again after a wait, which has no end while a step's thread keeps the run's slot."""
+        until = max(until, self._delayed_until)
+        if self.shield_ends_at is not None:
+            period_us = self.period_us if abandoned_step is None else NEVER_US
+            until = max(until, self._claim.owner.clock.now()) + period_us
+            self._end_shield_at(until)
+        self._out.send(c.AwaitStopped(self._claim.epoch, abandoned_step, until))
+
+    def exclude_retry_delay(self, until: int) -> None:
+        """Extend the current period by a step's retry delay. Delays that overlap are added once."""
+        since = max(self._claim.owner.clock.now(), self._delayed_until)
+        delay_us = min(until - since, self._delays_left_us)
+        if delay_us <= 0:
+            return
+        self._delays_left_us -= delay_us
+        self._delayed_until = since + delay_us
+        if self.shield_ends_at is not None:
+            self._end_shield_at(self.shield_ends_at + delay_us)
+        self._out.send(c.ExtendCleanup(self._claim.epoch, delay_us))
+
+    def _end_shield_at(self, at: int | None) -> None:
+        if self._alarm is not None:
+            self._alarm.cancel()
+        self.shield_ends_at = at
+        self._alarm = None if at is None else self._claim.owner.clock.call_at(at, self._scheduler.pump)

@@ -1,0 +1,127 @@
+"""`Shield`: holds a run's cancel back while its code is in a `finally` block, for one cleanup period.
+
+The journal needs no record of that: it has the block's steps, and then the delivery of the cancel.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator
+from types import FrameType
+
+from osprotocol._runtime.core.branches import Branch, Join
+from osprotocol._runtime.core.cleanup import (
+    application_frames,
+    frames_of,
+    frames_of_branch,
+    frames_of_workflow,
+    is_in_cancel_handler,
+    is_in_cleanup,
+    is_in_handler,
+)
+from osprotocol._runtime.core.cleanup_clock import CleanupClock
+from osprotocol._runtime.core.scheduler import Scheduler
+from osprotocol._runtime.replay import Replay
+
+_EFFECTS = ("ctx.step", "ctx.start", "ctx.run")
+
+
+class Shield:
+    """Decides which branches may continue although the run is cancelled.
+
+    Args:
+        children: the positions at which branches wait for child runs.
+        stopped: the branches whose steps were told to stop, and have.
+    """
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        replay: Replay,
+        clock: CleanupClock,
+        children: Container[str],
+        stopped: Container[Branch],
+    ) -> None:
+        self._scheduler, self._replay, self._clock = scheduler, replay, clock
+        self._children, self._stopped = children, stopped
+        # Where the cancel found the code that it interrupts.
+        self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(_frames_around(branch))}
+        self._unfinished: list[Branch] = []
+
+    def covers(self, branch: Branch) -> bool:
+        """Return whether the current operation of a branch is part of a cleanup."""
+        if branch.position in self._exposed or branch in self._stopped:
+            return False
+        frames = list(_frames_around(branch))
+        # An error that leaves the block may enter a handler that the cancel would have entered.
+        return is_in_cleanup(frames) or is_in_cancel_handler(frames)
+
+    def is_needed(self) -> bool:
+        """Return whether some cleanup can get further in the time that is left. All branches are suspended."""
+        ends_at, now = self._clock.shield_ends_at, self._scheduler.claim.owner.clock.now()
+        if ends_at is None:
+            ends_at = now + self._clock.period_us
+        if now >= ends_at:
+            return False
+        # One such branch is enough, so a large fan-out is not searched after each of its steps.
+        while self._unfinished and not self._is_unfinished(self._unfinished[-1], ends_at):
+            self._unfinished.pop()
+        if not self._unfinished:
+            self._unfinished = [branch for branch in _leaves(self._scheduler) if self._is_unfinished(branch, ends_at)]
+        return bool(self._unfinished)
+
+    def _is_unfinished(self, branch: Branch, ends_at: int) -> bool:
+        if branch.task not in self._scheduler.branches or type(branch.wait) is Join:
+            return False
+        is_stopping = branch.step is not None and branch.task.cancelling() > 0
+        if is_stopping and self._clock.shield_ends_at is not None:
+            return True  # a second cancel would interrupt the step's own cleanup
+        return self.covers(branch) and (branch.is_foreign or not self._waits_in_vain(branch, ends_at))
+
+    def _waits_in_vain(self, branch: Branch, ends_at: int) -> bool:
+        scheduler, position = self._scheduler, branch.position
+        if position in self._children:
+            return position in self._replay.answered and not scheduler.pending_lookups  # cancelled with this run
+        if position in scheduler.answers or branch.operation.startswith("ctx.wait_for"):
+            return True  # a cancelled run asks nobody
+        return branch.operation == "ctx.sleep" and branch.wait is not None and branch.wait.due_at >= ends_at
+
+    def retry_delays(self) -> Iterator[int]:
+        """Yield the ends of the retry delays in which the cancel has found cleanup steps."""
+        for branch in self._unfinished:
+            if branch.operation == "ctx.step" and branch.wait is not None:
+                yield branch.wait.due_at
+
+
+def interrupted_cleanup(scheduler: Scheduler) -> str | None:
+    """Say which cleanup the run's cancel interrupts if it is raised now; None if it interrupts none."""
+    for branch in _leaves(scheduler):
+        frames = list(_frames_around(branch))
+        if branch.hosted is not None:
+            frames += [frame for task in branch.hosted.tasks for frame in application_frames(task)]
+        has_effect = branch.operation in _EFFECTS and not branch.is_foreign
+        for frame in frames:
+            where = f"in {frame.f_code.co_qualname}, line {frame.f_lineno}"
+            if is_in_cleanup([frame]):
+                return f"the cancel interrupted a `finally` or `async with` block {where}"
+            if has_effect and is_in_handler([frame]):
+                return f"the cancel interrupted {branch.operation} in an `except` block {where}"
+    return None
+
+
+def _leaves(scheduler: Scheduler) -> list[Branch]:
+    return [branch for branch in scheduler.branches.values() if type(branch.wait) is not Join]
+
+
+def _frames_around(branch: Branch | None) -> Iterator[FrameType]:
+    """Yield the frames of all code that waits for a branch's operation."""
+    while branch is not None:
+        yield from _own_frames(branch)
+        branch = branch.parent
+
+
+def _own_frames(branch: Branch) -> Iterable[FrameType]:
+    if branch.calling_task is not None:
+        return application_frames(branch.calling_task)
+    if branch.coroutine is not None and branch.coroutine.cr_running:
+        return frames_of_branch()
+    return frames_of_workflow(branch.coroutine) if branch.parent is None else frames_of(branch.code)

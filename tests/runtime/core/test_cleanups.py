@@ -1,0 +1,403 @@
+"""The cleanup of a cancelled run finishes, or is an incident."""
+
+import asyncio
+import contextlib
+import logging
+
+import pytest
+
+from osprotocol import Cancel, Context, Retry, RetryLater, current_step, step, task, testing, workflow
+from osprotocol.errors import StepFailedError
+from tests.runtime.connected import connected
+
+done = []
+gates = {}
+
+
+@pytest.fixture(autouse=True)
+def forget():
+    done.clear()
+    gates.clear()
+
+
+def gate(name):
+    return gates.setdefault(name, asyncio.Event())
+
+
+@step
+def note(what: str) -> None:
+    done.append(what)
+
+
+@task
+def note_task(what: str) -> None:
+    done.append(what)
+
+
+@step
+async def held(what: str) -> None:
+    try:
+        await gate(what).wait()
+    except asyncio.CancelledError:
+        done.append(f"{what} stopped")
+        raise
+    done.append(what)
+
+
+@step
+def broken() -> None:
+    raise ConnectionError("the bank is down")
+
+
+@step(retry=100)
+def later(what: str, seconds: int, times: int = 1) -> None:
+    if current_step().attempt <= times:
+        raise RetryLater(seconds)
+    done.append(what)
+
+
+async def start(client, code, **options):
+    @workflow(name="cancelled", **options)
+    async def cancelled(ctx: Context) -> None:
+        await code(ctx)
+
+    run = await cancelled.start()
+    await client.clock.settle()
+    return run
+
+
+async def cancel(client, run, then_s=0):
+    await run.cancel()
+    await client.clock.settle()
+    await client.clock.advance(then_s)
+    return await run.refresh()
+
+
+async def problem_of(run):
+    assert await run.wait() == "cancelled"
+    return run.snapshot.error and run.snapshot.error.message
+
+
+def finishing_with(block):
+    async def code(ctx):
+        try:
+            try:
+                await ctx.step(held, "work")
+            finally:
+                await block(ctx)
+            await ctx.step(note, "next")
+        except asyncio.CancelledError:
+            await ctx.step(note, "handler")
+            raise
+
+    return code
+
+
+def undoing_with(block):
+    async def code(ctx):
+        try:
+            await ctx.wait_for_message("never")
+        except asyncio.CancelledError:
+            await block(ctx)
+            raise
+
+    return code
+
+
+async def paused_after_work(client, code, **options):
+    run = await start(client, code, **options)
+    await run.pause()
+    gate("work").set()
+    await client.clock.settle()
+    return run
+
+
+async def two_steps(ctx):
+    await ctx.step(note, "flush")
+    await ctx.step(note, "unlock")
+
+
+async def polling(ctx):
+    await ctx.step(note, "flush")
+    await ctx.sleep(2)
+    await ctx.step(note, "unlock")
+
+
+async def with_child(ctx):
+    await ctx.run(note_task, "flush")
+    await ctx.step(note, "unlock")
+
+
+async def with_retries(ctx):
+    await ctx.step(later, "flush", 15, 3)
+    await ctx.step(note, "unlock")
+
+
+BLOCKS = {
+    "steps": two_steps,
+    "sleep": polling,
+    "child": with_child,
+    "retries": with_retries,
+    "gather": lambda ctx: ctx.gather(two_steps(ctx)),
+    "map": lambda ctx: ctx.map(note, ["flush", "unlock"], max_concurrency=1),
+    "host": lambda ctx: ctx.host(two_steps(ctx)),
+}
+
+
+@pytest.mark.parametrize("block", BLOCKS)
+@connected
+async def test_a_finally_block_that_was_reached_finishes_before_the_cancel(client, block):
+    run = await cancel(client, await paused_after_work(client, finishing_with(BLOCKS[block])), 60)
+    assert (await problem_of(run), done) == (None, ["work", "flush", "unlock", "handler"])
+
+
+@pytest.mark.parametrize("around", ["gather", "first", "host"])
+@connected
+async def test_it_also_finishes_in_a_branch(client, around):
+    run = await paused_after_work(client, lambda ctx: getattr(ctx, around)(finishing_with(two_steps)(ctx)))
+    assert (await problem_of(await cancel(client, run)), done) == (None, ["work", "flush", "unlock", "handler"])
+
+
+@connected
+async def test_the_exit_of_a_context_manager_finishes(client):
+    async def code(ctx):
+        async with contextlib.AsyncExitStack() as stack:
+            stack.push_async_callback(two_steps, ctx)
+            await ctx.step(held, "work")
+
+    run = await cancel(client, await paused_after_work(client, code))
+    assert (await problem_of(run), done) == (None, ["work", "flush", "unlock"])
+
+
+@connected
+async def test_in_a_paused_workflow_it_finishes_after_the_resume(client):
+    run = await start(client, finishing_with(two_steps))
+    await client.pause_workflow("cancelled")
+    gate("work").set()
+    await client.clock.settle()
+    await cancel(client, run, 60)
+    await client.resume_workflow("cancelled")
+    assert (await problem_of(run), done) == (None, ["work", "flush", "unlock", "handler"])
+
+
+@connected
+async def test_a_retry_delay_in_which_the_cancel_finds_it_does_not_count(client):
+    gate("work").set()
+    run = await cancel(client, await start(client, finishing_with(with_retries)), 60)
+    assert (await problem_of(run), done) == (None, ["work", "flush", "unlock", "handler"])
+
+
+@connected
+async def test_it_continues_after_a_crash(client):
+    run = await cancel(client, await paused_after_work(client, finishing_with(with_retries)), 20)
+    await client.crash()
+    async with testing.connect(beside=client) as heir:
+        await heir.clock.advance(60)
+        assert (await problem_of(await heir.get(run.id)), done) == (None, ["work", "flush", "unlock", "handler"])
+
+
+@connected
+async def test_after_one_period_the_cancel_is_raised_in_it_and_handlers_get_their_own(client):
+    async def code(ctx):
+        try:
+            await finishing_with(lambda ctx: ctx.step(held, "unlock"))(ctx)
+        finally:
+            await ctx.sleep(9)
+            await ctx.step(note, "last")
+
+    run = await cancel(client, await paused_after_work(client, code), 9)
+    assert done == ["work"]
+    await client.clock.advance(11)
+    assert "interrupted a `finally`" in await problem_of(run)
+    assert done == ["work", "unlock stopped", "handler", "last"]
+
+
+@workflow
+async def waits(ctx: Context) -> None:
+    await ctx.wait_for_message("never")
+
+
+WAITS = {
+    "sleep": lambda ctx: ctx.sleep(60),
+    "approval": lambda ctx: ctx.wait_for_approval("Unlock?"),
+    "child": lambda ctx: ctx.run(waits),
+}
+
+
+@pytest.mark.parametrize("wait", WAITS)
+@connected
+async def test_a_wait_in_it_that_cannot_end_in_time_is_interrupted_at_once(client, wait):
+    gate("work").set()
+    run = await cancel(client, await start(client, finishing_with(WAITS[wait])))
+    assert (run.status, done) == ("cancelled", ["work", "handler"])
+    assert "interrupted a `finally`" in await problem_of(run)
+
+
+@connected
+async def test_steps_beside_it_stop_at_once_and_their_handlers_run_after_it(client):
+    async def shipping(ctx):
+        try:
+            await ctx.step(held, "ship")
+        except asyncio.CancelledError:
+            await ctx.step(note, "recall")
+            raise
+
+    gate("work").set()
+    unlocking = finishing_with(lambda ctx: ctx.step(held, "unlock"))
+    run = await cancel(client, await start(client, lambda ctx: ctx.gather(unlocking(ctx), shipping(ctx))))
+    assert done == ["work", "ship stopped"]
+    gate("unlock").set()
+    assert (await problem_of(run), done[2], sorted(done[3:])) == (None, "unlock", ["handler", "recall"])
+
+
+@connected
+async def test_an_error_that_passes_through_it_still_reaches_the_handler_of_the_cancel(client):
+    async def code(ctx):
+        try:
+            try:
+                await ctx.step(broken)
+            finally:
+                await ctx.step(held, "unlock")
+        except (Exception, asyncio.CancelledError):
+            await ctx.step(note, "refund")
+            raise
+
+    run = await cancel(client, await start(client, code))
+    gate("unlock").set()
+    assert (await problem_of(run), done) == (None, ["unlock", "refund"])
+
+
+@connected
+async def test_an_error_in_it_is_reported(client):
+    run = await cancel(client, await paused_after_work(client, finishing_with(lambda ctx: ctx.step(broken))))
+    assert "the bank is down" in await problem_of(run)
+
+
+def after_failure(block):
+    async def code(ctx):
+        try:
+            await ctx.step(broken)
+        except (StepFailedError, asyncio.CancelledError):
+            await block(ctx)
+            raise
+
+    return code
+
+
+@pytest.mark.parametrize("call", [(held, "refund"), (later, "refund", 5)], ids=["running", "retrying"])
+@connected
+async def test_a_step_in_an_except_block_is_interrupted_and_reported(client, call):
+    run = await cancel(client, await start(client, after_failure(lambda ctx: ctx.step(*call))))
+    assert "interrupted ctx.step in an `except` block" in await problem_of(run)
+
+
+@connected
+async def test_that_report_survives_a_crash_in_the_outer_handler(client):
+    async def code(ctx):
+        try:
+            await after_failure(lambda ctx: ctx.step(held, "refund"))(ctx)
+        finally:
+            await ctx.sleep(5)
+
+    run = await cancel(client, await start(client, code))
+    await client.crash()
+    async with testing.connect(beside=client) as heir:
+        await heir.clock.advance(60)
+        assert "`except` block" in await problem_of(await heir.get(run.id))
+
+
+@connected
+async def test_a_wait_in_an_except_block_is_no_cleanup(client):
+    run = await cancel(client, await start(client, after_failure(WAITS["approval"])))
+    assert await problem_of(run) is None
+
+
+@pytest.mark.parametrize(("delays", "is_paid"), [(6, True), (7, False)])
+@connected
+async def test_retry_delays_do_not_count_for_an_hour_in_all(client, delays, is_paid):
+    run = await start(client, undoing_with(lambda ctx: ctx.step(later, "refund", 600, delays)))
+    await cancel(client, run, 5_000)
+    assert (await problem_of(run) is None, bool(done)) == (is_paid, is_paid)
+
+
+@connected
+async def test_delays_that_overlap_count_once_toward_that_hour(client):
+    code = undoing_with(lambda ctx: ctx.gather(*(ctx.step(later, name, 1_500, 2) for name in "abc")))
+    assert await problem_of(await cancel(client, await start(client, code), 5_000)) is None
+
+
+@connected
+async def test_a_retry_delay_does_not_renew_the_time_for_sleeps(client):
+    async def block(ctx):
+        await ctx.sleep(6)
+        await ctx.step(later, "refund", 30)
+        await ctx.sleep(6)
+
+    run = await cancel(client, await start(client, undoing_with(block)), 60)
+    assert ("cut off after 10 s" in await problem_of(run), done) == (True, ["refund"])
+
+
+@connected
+async def test_retry_delays_count_under_another_limit(client):
+    code = undoing_with(lambda ctx: ctx.step(later, "refund", 30))
+    run = await cancel(client, await start(client, code, cancel=Cancel(graceful_timeout_ms=20_000)), 60)
+    assert ("cut off after 20 s" in await problem_of(run), done) == (True, [])
+
+
+@connected
+async def test_a_cleanup_that_fails_in_one_branch_is_reported_and_lets_the_others_finish(client):
+    async def branch(ctx, block):
+        try:
+            await ctx.sleep(600)
+        except asyncio.CancelledError:
+            await block(ctx)
+            raise
+
+    run = await start(client, lambda ctx: ctx.gather(branch(ctx, lambda ctx: ctx.step(broken)), branch(ctx, polling)))
+    await cancel(client, run, 5)
+    assert ("the bank is down" in await problem_of(run), done) == (True, ["flush", "unlock"])
+
+
+UNFINISHED = {"raises": lambda ctx: ctx.step(broken), "is cut off": lambda ctx: ctx.sleep(60)}
+
+
+@pytest.mark.parametrize("how", UNFINISHED)
+@connected
+async def test_run_and_worker_log_an_unfinished_cleanup_as_an_error(client, caplog, how):
+    run = await cancel(client, await start(client, undoing_with(UNFINISHED[how])), 10)
+    of_run = [line.message for line in await run.read_logs() if line.level == "error"]
+    [of_worker] = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
+    assert "the cleanup did not finish" in of_run[-1]
+    assert f"run {run.id} of workflow 'cancelled' was cancelled, but the cleanup did not finish" in of_worker
+
+
+@connected
+async def test_a_forced_cancel_reports_nothing(client):
+    run = await cancel(client, await start(client, undoing_with(UNFINISHED["is cut off"])))
+    await run.cancel(graceful=False)
+    assert (await problem_of(run), list(await run.read_logs())) == (None, [])
+
+
+@connected
+async def test_the_retry_of_such_a_run_warns(client):
+    run = await cancel(client, await start(client, undoing_with(lambda ctx: ctx.step(held, "refund"))), 10)
+    [line] = await (await run.retry()).read_logs()
+    assert (line.level, "may have undone" in line.message) == ("warning", True)
+
+
+def failing_then(block):
+    async def code(ctx):
+        try:
+            await ctx.step(broken)
+        except (StepFailedError, asyncio.CancelledError) as error:
+            await block(ctx, type(error).__name__)
+            raise
+
+    return code
+
+
+@connected
+async def test_a_cancel_between_attempts_warns_if_the_handler_repeats_a_step(client):
+    run = await start(client, failing_then(lambda ctx, reason: ctx.step(note, reason)), retry=Retry(3, delay_ms=60_000))
+    await cancel(client, run)
+    assert any("step note ran in the failed attempt" in line.message for line in await run.read_logs())
