@@ -19,8 +19,9 @@ from osprotocol._store.queries import scalar
 _POLL_S, _CLOSING_POLL_S = 0.25, 0.02
 _SILENT_S = 5.0
 """Three heartbeats. A client that has just connected cannot tell a dead worker from a living one any sooner."""
-_WATCHED_S, _CLOSING_WATCHED_S = 600.0, 1.0
-"""After this, a call is left for good to a worker that is alive, and has not got to it."""
+_WATCHED_S, _CLOSING_WATCHED_S = 600.0, 4.0
+"""After this, a call is left for good to a worker that is alive, and has not got to it. A killed worker can seem
+surely alive for two more heartbeats."""
 
 
 @dataclass
