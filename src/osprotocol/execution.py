@@ -442,6 +442,7 @@ class Execution(Generic[R_co]):
         """Retry a failed or cancelled run as a new run. Completed steps are kept, and failed ones run again.
 
         Approvals are kept too, except in a second retry, which requests them again like `fork`.
+        It keeps its options, but takes a longer timeout from the deployed decorator, unless its start set one.
 
         Args:
             again: retry the run even if it already has a `successor` from an earlier retry or fork.
@@ -457,7 +458,7 @@ class Execution(Generic[R_co]):
         """Start a new run that keeps the journal of this run up to a completed step.
 
         The new run requests the kept approvals again, unless one vote was enough and `by` may cast it. Kept steps
-        that follow these approvals do not run again.
+        that follow these approvals do not run again. Its options and timeout are those that a `retry` gets.
 
         Args:
             after_step: key or unique name of the last step to keep. Default: keep only the input.

@@ -19,8 +19,9 @@ class Timeout(Options):
         ms: milliseconds, or a timedelta, from the start of the attempt.
         on_timeout: ``fail`` fails the attempt (retries apply), ``cancel`` cancels the run, ``continue`` only adds a log
             line and an event. For a step, it is always ``fail``.
-        clock: ``active`` counts only the time in which the run is `in-progress`, ``wall`` also counts waits for
-            people and pauses.
+        clock: ``wall`` counts all time. ``active`` leaves out waits for people, a pause of the run or of all its
+            children, and time in which it waits for a worker. It counts sleeps, a step's retry delays, and a child's
+            wait for a limit or an unserved queue.
         on_timeout_callback: called without arguments after the timeout. Not stored.
     """
 
