@@ -23,6 +23,7 @@ DOCUMENTS = documents()
 FENCE = re.compile(
     r"(?:^<!-- (?P<mark>[^\n]*?) -->\n+)?^```(?P<language>\w*)\n(?P<code>.*?)^```$", re.MULTILINE | re.DOTALL
 )
+HEADING = re.compile(r"^#+ (.+)$", re.MULTILINE)
 MARKS = re.compile(r"continues|not run: .+|prints|run|fails|file: [\w.]+|terminal [12]|generated: .+")
 # What a block finds below `src`: a part, since one of them takes its time over every file.
 SOURCES = "src/osprotocol/_runtime"
@@ -37,6 +38,7 @@ class Block:
     language: str
     mark: str
     code: str
+    heading: str = ""
     prints: list[str] = field(default_factory=list)
     files: dict[str, str] = field(default_factory=dict)
 
@@ -49,7 +51,10 @@ def blocks_of(path: Path) -> list[Block]:
     text = path.read_text(encoding="utf-8")
     found: list[Block] = []
     files: dict[str, str] = {}
+    headings, prose_start = [""], 0
     for match in FENCE.finditer(text):
+        headings += HEADING.findall(text, prose_start, match.start())
+        prose_start = match.end()
         line = text.count("\n", 0, match.start("language")) + 1
         block = Block(path.relative_to(ROOT).as_posix(), line, match["language"], match["mark"] or "", match["code"])
         if block.mark == "prints":
@@ -61,6 +66,7 @@ def blocks_of(path: Path) -> list[Block]:
         if block.mark.startswith("file: "):
             files[block.mark.removeprefix("file: ")] = block.code
         block.files = dict(files)
+        block.heading = headings[-1]
         found.append(block)
     return found
 

@@ -1,9 +1,11 @@
 """The tests that are in every slice. Each entry is a folder, a file, a function or one parameter set."""
 
+from tests.docs.recipes.catalog import RECIPES
 from tests.lab.bugs import BUGS, Cases, Node
 from tests.releases.catalog import RECORDED, RELEASES
 
 _LAB = "tests/lab/test_small_shares.py"
+_GOALS = "tests/docs/recipes/test_goals.py::test_a_disturbed_recipe_reaches_its_goal_or_says_that_it_has_not"
 _STORED_RUNS = "tests/releases/test_databases.py::test_stored_runs_finish_with_the_results_and_effects_of_their_release"
 
 CONTRACT = (
@@ -12,6 +14,8 @@ CONTRACT = (
     "tests/postgres/test_plans.py",
     "tests/postgres/test_queries.py",
     "tests/server/security",
+    # The recipes whose mistakes a retry cannot repair: cleanups, and the at-most-once payment.
+    *(f"{_GOALS}[{recipe}]" for recipe in RECIPES if recipe.has_cleanup or recipe.checks_before_retry),
 )
 
 SMOKE_TEST_BY_AREA = {

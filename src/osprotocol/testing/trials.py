@@ -31,6 +31,7 @@ from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.people import People
 from osprotocol.testing.script import Message, Script
 from osprotocol.testing.watching import Notes, Spot, Watched, defined_at
+from osprotocol.workflow import Workflow
 
 _CALM_ROUNDS = 20
 _LOOK_S = 0.001
@@ -118,7 +119,11 @@ class Trial:
         """Take a run to its end, or to where nothing moves it any more."""
         self.script = Script(people, messages, self._clock.now())
         await self._open()
-        run_id = (await run._copy_for(self.engine).start_alone()).id
+        execution = await run._copy_for(self.engine).start_alone()
+        await self._follow(execution.id, run.workflow)
+
+    async def _follow(self, run_id: str, workflow: Workflow[..., Any]) -> None:
+        """Move a run that has been started until it ends or is stuck, and note its outcome."""
         root = next(key for key, state in self.states.items() if state.id == run_id)
         while self.stuck is None:
             await self._settle()
@@ -129,15 +134,15 @@ class Trial:
             elif self.notes.mismatch is not None:
                 self.stuck = self.notes.mismatch
             elif self.commits > _MOST_COMMITS:
-                place = defined_at(run.workflow.function)
+                place = defined_at(workflow.function)
                 self.stuck = f"{place}: the run has not ended after {_MOST_COMMITS:,} commits. Verify a run that ends."
             elif not (await self._go_on() or self._jump()):
-                self.stuck = self._why_stuck(defined_at(run.workflow.function))
+                self.stuck = self._why_stuck(defined_at(workflow.function))
         if self.stuck is not None:
             self.outcome = {"": f"a run that does not end ({self.stuck})"}
             return
         try:
-            self.result = await (await self.client.get(run_id, run.workflow)).result
+            self.result = await (await self.client.get(run_id, workflow)).result
         except RunError as error:
             self.error = error
         self.outcome = leaves_of(self.result) if self.error is None else _leaves_of_error(self.error)
@@ -173,7 +178,7 @@ class Trial:
                 linger_ms=linger_ms,
             )
             engine.worker.processes.target = Target(f"sqlite:{self.path}")
-            engine.worker.make_attempt = partial(Watched, self.notes)
+            engine.worker.make_attempt = self._make_attempt
             engine.writer._on_commit = self._on_group
             engine.store.commit = partial(self._commit, engine.store.commit)  # type: ignore[method-assign]
             engine.notices.is_silent = True
@@ -187,6 +192,9 @@ class Trial:
             return engine
 
         self._client = await Client(open_engine).open()
+
+    def _make_attempt(self, *args: Any) -> Watched:
+        return Watched(self.notes, *args)
 
     def _commit(self, commit: Callable[[list[Operation]], CommitBatch], operations: list[Operation]) -> CommitBatch:
         self._is_answer = any(operation.force_sync for operation in operations)
