@@ -127,6 +127,12 @@ def with_quota(text: str, quota: Quota) -> str:
     return text_of(parse_policy(text)._replace(**quota._asdict()))
 
 
+def with_timeout_of(text: str, other: str) -> str:
+    """The stored options of a run with as much time as another one had."""
+    source = parse_policy(other)
+    return text_of(parse_policy(text)._replace(timeout_ms=source.timeout_ms, timeout_clock=source.timeout_clock))
+
+
 def with_longer_timeout(text: str, declared: Timeout | None) -> str:
     """The stored options of a run with the timeout that its workflow declares now, as far as that gives it more time.
 

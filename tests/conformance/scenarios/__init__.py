@@ -51,6 +51,8 @@ _FILES = (
     "cleanup",
     "held_cleanup",
     "timeout",
+    "parent_timeouts",
+    "deployed_timeouts",
     "retry",
     "retry_now",
     "retrying_and_forking",
@@ -79,6 +81,7 @@ _FILES = (
     "budgets",
     "resources",
     "callbacks",
+    "callback_processes",
     "hooks",
     "errors",
 )

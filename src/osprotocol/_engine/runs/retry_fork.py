@@ -10,7 +10,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._lifecycle.policy import with_starters
+from osprotocol._lifecycle.policy import with_starters, with_timeout_of
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.interruptions import entries_for
@@ -198,6 +198,8 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     if judge is None:
         origin["keys"] = earlier.root_of_keys
     policy = continued(start.policy, "{}" if is_fork else earlier.policy)
+    if start.has_declared_timeout and earlier.has_declared_timeout:
+        policy = with_timeout_of(policy, earlier.policy)  # as in any retry, its worker may only lengthen it
     start = start._replace(
         origin=encode(origin),
         seed=earlier.seed,

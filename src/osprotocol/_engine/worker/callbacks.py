@@ -181,16 +181,17 @@ class Callbacks:
     async def close(self, timeout_s: float) -> None:
         """Wait for the queued callbacks, and cancel those that remain at the timeout."""
         deadline_s = loop_s(self._host.loop) + timeout_s
-        await self._wait_for_runners(deadline_s)
-        await self.standby.close(deadline_s - loop_s(self._host.loop))
-        await self._wait_for_runners(deadline_s)  # those that no worker was left to call
+        await self._wait_for_runners(timeout_s)
+        left_s = deadline_s - loop_s(self._host.loop)
+        await self.standby.close()
+        await self._wait_for_runners(left_s)  # those that no worker was left to call
         self.standby.stop()
         for runner in self._runners.values():
             runner.cancel()
 
-    async def _wait_for_runners(self, deadline_s: float) -> None:
+    async def _wait_for_runners(self, timeout_s: float) -> None:
         if self._runners:
-            await asyncio.wait(list(self._runners.values()), timeout=deadline_s - loop_s(self._host.loop))
+            await asyncio.wait(list(self._runners.values()), timeout=timeout_s)
 
     async def _run(self, run_id: str) -> None:
         queue = self._queues[run_id]

@@ -20,8 +20,8 @@ _POLL_S, _CLOSING_POLL_S = 0.25, 0.02
 _SILENT_S = 5.0
 """Three heartbeats. A client that has just connected cannot tell a dead worker from a living one any sooner."""
 _WATCHED_S, _CLOSING_WATCHED_S = 600.0, 4.0
-"""After this, a call is left for good to a worker that is alive, and has not got to it. A killed worker can seem
-surely alive for two more heartbeats."""
+"""Then a call is left for good to a worker that is surely alive, or else taken. A killed worker can seem surely alive
+for two more heartbeats."""
 
 
 @dataclass
@@ -54,12 +54,11 @@ class Standby:
         if self._calls_by_run and (self._watcher is None or self._watcher.done()):
             self._watcher = start_task(self._watch(), context=Context())
 
-    async def close(self, timeout_s: float) -> None:
+    async def close(self) -> None:
         """Wait until each call is taken, or is with a worker that is alive."""
         self.stop()
         self._watched_s = _CLOSING_WATCHED_S
-        deadline_s = loop_s(self._host.loop) + min(timeout_s, 2 * _SILENT_S)
-        while self._calls_by_run and loop_s(self._host.loop) < deadline_s:
+        while self._calls_by_run:
             if not await self._check(list(self._calls_by_run)):
                 return
             if self._calls_by_run:
@@ -108,8 +107,9 @@ class Standby:
         liveness, now_s = self._host.store.liveness, loop_s(self._host.loop)
         living = {peer.key for peer in peers if peer.calls_back(call.state) and liveness.is_alive(peer.key)}
         call.workers = living if call.workers is None else call.workers & living
+        is_last_check = now_s - call.seen_s >= self._watched_s
         if any(map(liveness.is_surely_alive, call.workers)):
             call.worker_seen_s = now_s
-            return "wait" if now_s - call.seen_s < self._watched_s else "forget"
+            return "forget" if is_last_check else "wait"
         may_be_alive = call.workers and now_s - call.worker_seen_s < _SILENT_S
-        return "wait" if may_be_alive else "take"
+        return "wait" if may_be_alive and not is_last_check else "take"
