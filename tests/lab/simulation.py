@@ -120,7 +120,11 @@ _OFTEN = (
     "paused",
     "stopped for a while",
 )
-_CROSSED = ("attention: interrupted", "attention: mismatch", "attention: restored", "a run waited behind a held one")
+_CROSSED = (
+    *("attention: interrupted", "attention: mismatch", "attention: restored", "a run waited behind a held one"),
+    *("a step returned when told to stop", "a step raised when told to stop"),
+    *("a retry met a cut-off at-most-once step", "a cleanup did not finish"),
+)
 
 HARNESS = Harness(
     name="simulation",

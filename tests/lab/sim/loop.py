@@ -8,7 +8,10 @@ import math
 import threading
 from asyncio import base_events, events
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
+
+from tests.lab.sim.threads import SteppedThread
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node
@@ -32,6 +35,8 @@ class SimLoop(base_events.BaseEventLoop):
         super().__init__()
         self._node = node
         self.thread_s = 0.0  # a function in a thread sets it to keep that thread for so long
+        self.has_stepped_threads = False
+        self._sleeping: list[SteppedThread] = []
         self._thread_id: int | None = threading.get_ident()  # it is always running, as a process is
         self._readers: dict[int, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
         self.set_exception_handler(node.on_loop_error)
@@ -40,6 +45,8 @@ class SimLoop(base_events.BaseEventLoop):
         return (self._node.local_us - START_US) / 1_000_000
 
     def close(self) -> None:
+        while self._sleeping:
+            self._sleeping.pop().kill()
         self._thread_id = None
         self._ready.clear()
         self._scheduled.clear()
@@ -90,7 +97,7 @@ class SimLoop(base_events.BaseEventLoop):
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Callable[..., Any], *args: Any
     ) -> asyncio.Future[Any]:
-        """A thread: it does its work at one instant, and its result comes back at a later one."""
+        """A thread: it does its work at one instant, unless it is stepped, and its result comes back at a later one."""
         future: asyncio.Future[Any] = self.create_future()
 
         def back(outcome: Any, error: BaseException | None) -> None:
@@ -109,8 +116,17 @@ class SimLoop(base_events.BaseEventLoop):
                 error = raised
             self.call_later(self.thread_s + self._node.world.thread_delay_s(), back, outcome, error)
 
-        self.call_later(self._node.world.thread_delay_s(), work)
+        begin = partial(self._advance, SteppedThread(work)) if self.has_stepped_threads else work
+        self.call_later(self._node.world.thread_delay_s(), begin)
         return future
+
+    def _advance(self, thread: SteppedThread) -> None:
+        if thread in self._sleeping:
+            self._sleeping.remove(thread)
+        sleep_s = thread.advance()
+        if sleep_s is not None:
+            self._sleeping.append(thread)
+            self.call_later(sleep_s, self._advance, thread)
 
     def add_reader(self, fd: Any, callback: Callable[..., Any], *args: Any) -> None:  # type: ignore[override]
         self._readers[fd] = (callback, args)

@@ -15,6 +15,7 @@ from osprotocol.errors import InputExpiredError, InvalidOptionError, InvalidTran
 from tests.lab.sim.crossings import rules
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_work, request_options
+from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS
 from tests.lab.sim.crossings.runs import Asked, Run
 
 
@@ -47,6 +48,40 @@ async def _provoke_failure(office: Office) -> None:
     """Start a run whose step fails at first, and which is retried once after a delay."""
     work = {**draw_work(office.draw, "step"), "step": "plain", "failures": 2}
     await office.start("sim.part", [work], {"retry": Retry(attempts=1, delay_ms=200)}, ["event.failure"])
+
+
+async def _retry_when_ended(office: Office, run: Run) -> None:
+    await office.find(lambda: [run] if run.is_final else [])
+    await office.nap(0, 200)  # before or after its thread ends
+    await (await office.client.get(run.id)).retry(by="olaf")
+
+
+async def _provoke_timeout(office: Office) -> None:
+    """Start a run whose step outlasts its timeout, and retry it."""
+    name = office.chance.choice(("timed_thread", "timed_thread_once", "timed_once"))
+    work = {**draw_work(office.draw, "step"), "step": name, "ms": 2 * STEP_TIMEOUT_MS}
+    retry = office.chance.choice((None, Retry(attempts=1, delay_ms=200)))
+    await _retry_when_ended(office, await office.start("sim.part", [work], {"retry": retry}, ["event.step_timeout"]))
+
+
+async def _provoke_hang(office: Office) -> None:
+    """Start a slow sync task, then cancel and retry it, as the manual advises for a hung step."""
+    work = {**argument_of(draw_work(office.draw, "step")), "ms": 2 * STEP_TIMEOUT_MS}
+    run = await office.start("sim.chore", work, {}, ["event.hang"])
+    await office.find(lambda: [run] if run.begun else [])
+    await (await office.handle(run)).cancel("it hangs", by="olaf")
+    await _retry_when_ended(office, run)
+
+
+async def _cancel_at_finally(office: Office) -> None:
+    """Cancel a run whose `finally` block executes, or is held by a pause."""
+    work = {**draw_work(office.draw, "step"), "ms": 150, "unlock_ms": office.chance.choice((150, 350))}
+    run = await office.start("sim.part", [work], {}, ["event.cancel_at_finally"])
+    await office.find(lambda: [run] if run.begun[work["label"]] else [])
+    if office.chance.random() < 0.5:
+        await (await office.handle(run)).pause("wait", by="olaf")
+    await office.nap(100, 300)
+    await (await office.handle(run)).cancel("enough", by="olaf")
 
 
 async def _pause(office: Office) -> None:
@@ -310,4 +345,7 @@ ACTIONS: dict[str, Callable[[Office], Awaitable[None]]] = {
     "client.delete": partial(_delete, prunes=False),
     "client.prune": partial(_delete, prunes=True),
     "event.failure": _provoke_failure,
+    "event.step_timeout": _provoke_timeout,
+    "event.hang": _provoke_hang,
+    "event.cancel_at_finally": _cancel_at_finally,
 }

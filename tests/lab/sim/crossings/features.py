@@ -15,9 +15,9 @@ from __future__ import annotations
 import random
 
 from tests.lab.sim.crossings.actions import ACTIONS
-from tests.lab.sim.crossings.operations import KINDS
+from tests.lab.sim.crossings.operations import FINALLY, KINDS
 from tests.lab.sim.crossings.options import OPTIONS
-from tests.lab.sim.crossings.release import BUSY_LOOP, HOOKS, IN_STEPS
+from tests.lab.sim.crossings.release import BUSY_LOOP, HOOKS, IN_STEPS, WATCHFUL
 
 _ALWAYS = ("client.start", "ctx.step")
 _EVENTS = ("event.deploy", "event.clean_stop", "event.kill", "event.failed_commits", "client.evict", BUSY_LOOP)
@@ -46,6 +46,8 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     "client.backup": (),
     "event.restore": ("client.backup",),
     "event.rollback": ("event.deploy",),
+    WATCHFUL: (),
+    FINALLY: (),
 }
 """Each feature, with those of which it needs one in order to happen."""
 FEATURES = tuple(_NEEDS)
@@ -75,6 +77,8 @@ _THEMES = (
     ("ctx.map", "task.expires", "client.start_many"),
     ("step.at_most_once", "task.at_most_once", "event.clean_stop", "run.pause", "client.pause_many"),
     ("ctx.continue_with", "ctx.first", "ctx.wait_for_call", "ctx.wait_for_approval", "client.pause_workflow"),
+    (WATCHFUL, "event.step_timeout", "event.hang", "task.at_most_once", "event.clean_stop", "client.retry_many"),
+    (FINALLY, "ctx.gather", "run.cancel", "event.cancel_at_finally", "event.kill", "Cancel.graceful_timeout_ms"),
 )
 """Some rules need three features or more. The worlds with the fewest take turns to have these together."""
 

@@ -88,8 +88,10 @@ class Ledger(Watcher):
             self.report(rules.unapproved_payment(self, run, label))
         if not node.was_evicted:  # it may not know yet that it has lost its runs
             self.report(rules.begun_while_held(self, node, run, label), rules.repeated(run, label, once=once))
+            self.report(rules.repeated_by_retry(self, run, label) if once else None)
         self.report(rules.repeated_after_restore(self, run, label))
         run.begun[label] += 1
+        run.in_doubt.add(label)
         run.positions.add(position)
         self._since_backup.add((run.family, label))
 

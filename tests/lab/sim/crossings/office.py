@@ -41,7 +41,7 @@ class Office:
         self.ledger.touched.add(run.family)
         return await self.client.get(run.id)
 
-    async def start(self, name: str, work: Any, options: dict[str, Any], features: list[str]) -> None:
+    async def start(self, name: str, work: Any, options: dict[str, Any], features: list[str]) -> Run:
         """Start a run of a workflow or task."""
         given = dict(options)
         self.code.tenant = self.chance.choice("aab")
@@ -51,6 +51,7 @@ class Office:
         run = self.ledger.books.runs[execution.id]
         if run.inputs[0].get("work") == work:  # otherwise it has joined another run
             self.ledger.note(run.id, "client.start", *features, *(["hook.on_start"] if "tenant" in run.labels else []))
+        return run
 
     # ------------------------------------------------------------------ answering
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -28,6 +29,8 @@ _IMMEDIATE: dict[str, Callable[[Context, str], object]] = {
 _WAITS = ("sleep", "wait_for_approval", "wait_for_input", "wait_for_message", "wait_for_call")
 _NESTING = ("gather", "first", "host", "run")
 KINDS = (*_IMMEDIATE, *_WAITS, *_NESTING, "step", "map", "start", "continue_with")
+FINALLY = "code.finally"
+"""Some operations are in a `try` whose `finally` has a step."""
 _STEPS = ("retried", "once", "thread")
 _MAPPED = (*_STEPS, *TASKS, *3 * ["slow_thread"])
 
@@ -43,8 +46,18 @@ def draw_programs(draw: Draw, count: int) -> list[list[Work]]:
     while sum(work["kind"] not in _IMMEDIATE for work in deck) < 2.5 * count:
         deck.append(draw_work(draw, draw.chance.choice([kind for kind in kinds if kind not in _IMMEDIATE])))
     draw.chance.shuffle(deck)
+    for work in deck if FINALLY in draw.features else ():
+        _draw_finally(draw, work)
     deck.sort(key=lambda work: work["kind"] not in _IMMEDIATE)  # so that they are replayed
     return [deck[number::count] for number in range(count)]
+
+
+def _draw_finally(draw: Draw, work: Work) -> None:
+    """Give some of an operation and its inner ones a cleanup, which may outlast the shortest time for it."""
+    if work["kind"] not in (*_IMMEDIATE, "continue_with") and draw.chance.random() < 0.3:
+        work["unlock_ms"] = draw.chance.choice((0, 50, 50, 350))
+    for inner in work.get("inner", ()):
+        _draw_finally(draw, inner)
 
 
 def draw_work(draw: Draw, kind: str, depth: int = 0, *, finishes: bool = False) -> Work:
@@ -104,7 +117,9 @@ class Chapter:
                 self._rest = program[number:]
                 await self._do(work)
         except asyncio.CancelledError:
-            await self._effect("refund", ms=30)
+            # Its error must not stand in for that of an unfinished `finally` block.
+            may_fail = "unlock_ms" not in str(program)
+            await self._clean_up("refund", ms=30, failures=int(may_fail))
             raise
         except Exception:
             self._leave()
@@ -118,7 +133,26 @@ class Chapter:
     async def _effect(self, label: str, **more: Any) -> None:
         await self._ctx.step(self._steps["plain"], {"label": label, **more})
 
+    async def _clean_up(self, label: str, **more: Any) -> None:
+        run = self._ledger.books.runs.get(self._ctx.id)
+        is_unwinding = not isinstance(
+            sys.exception(), Exception | asyncio.CancelledError | None
+        )  # as when it is parked
+        if run is not None and not run.is_final and not is_unwinding:
+            run.cleanups.add(label)
+        await self._effect(label, **more)
+
     async def _do(self, work: Work) -> None:
+        await (self._operate_and_unlock(work) if "unlock_ms" in work else self._operate(work))
+
+    async def _operate_and_unlock(self, work: Work) -> None:
+        self._ledger.note(self._ctx.id, FINALLY)
+        try:
+            await self._operate(work)
+        finally:
+            await self._clean_up(f"unlock {work['label']}", ms=work["unlock_ms"])
+
+    async def _operate(self, work: Work) -> None:
         self._ledger.note(self._ctx.id, *work["features"])
         if work["kind"] in _IMMEDIATE:
             _IMMEDIATE[work["kind"]](self._ctx, work["label"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -10,7 +11,8 @@ from osprotocol import Context, CurrentStep, Workflow, around_step, current_step
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.operations import Chapter, Work
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS, Draw
-from tests.lab.sim.crossings.rules import TASKS
+from tests.lab.sim.crossings.rules import STOPPED, TASKS
+from tests.lab.sim.threads import SteppedThread
 
 ROOTS = ("sim.order", "sim.letter")
 IN_STEPS: dict[str, Callable[[CurrentStep], None]] = {
@@ -21,13 +23,21 @@ IN_STEPS: dict[str, Callable[[CurrentStep], None]] = {
 }
 HOOKS = ("hook.on_start", "hook.around_step")
 BUSY_LOOP = "event.busy_loop"
+WATCHFUL = "current_step.cancelled"
+"""Sync steps look at it while they work, and return early or raise when it is set."""
+_LOOK_MS = 50
+_TIMED_STEPS: tuple[tuple[str, bool, dict[str, Any]], ...] = (
+    ("timed_thread", False, {}),
+    ("timed_thread_once", False, {"at_most_once": True}),
+    ("timed_once", True, {"at_most_once": True}),
+)
 
 
 class Code:
     """Defines and registers the code of a world.
 
     Attributes:
-        steps: by name. Only `plain` has no drawn options.
+        steps: by name. `retried`, `once` and `thread` have drawn options.
         tenant: the label that the start hook gives.
     """
 
@@ -42,6 +52,9 @@ class Code:
             function = self._function(options, draw.take_used(), is_async=name != "thread")
             self.steps[name] = step(name=name, **options)(function)
         self.steps["slow_thread"] = step(name="slow_thread")(self._function({}, [], is_async=False))
+        for name, is_async, more in _TIMED_STEPS:
+            options = {"timeout": STEP_TIMEOUT_MS / 1_000, **more}
+            self.steps[name] = step(name=name, **options)(self._function(options, [], is_async=is_async))
         for name, without in zip(TASKS, draw.chance.sample(("at_most_once", "retry"), 2), strict=True):
             self._draw_definition(name, "task", without)
         for name in (*ROOTS, "sim.part"):
@@ -109,19 +122,24 @@ class Code:
         node, where = world.turning, (current.run_id, current.position)
         assert node is not None
         ledger.begins(*where, label, current.idempotency_key, once=once)
+        run = ledger.books.runs[current.run_id]
         ledger.in_time.discard(where)
         ledger.note(current.run_id, *features)
         for feature, use in IN_STEPS.items():
             if feature in self._draw.features and "ms" in work:
                 use(current)
                 ledger.note(current.run_id, feature)
-        if in_thread and not is_timed:
+        is_watchful = in_thread and WATCHFUL in self._draw.features
+        if in_thread and not is_timed and not is_watchful:
             node.loop.thread_s = work.get("ms", 0) / 1_000
-            ledger.has_slow_threads |= current.name == "slow_thread"
+        ledger.has_slow_threads |= current.name == "slow_thread"
 
         def end() -> str:
+            if is_watchful and self._is_told_to_stop(work.get("ms", 0)):
+                return self._stop_early(label)
             ledger.tries[label] += 1
             if ledger.tries[label] <= work.get("failures", 0):
+                run.in_doubt.discard(label)
                 raise ConnectionError(label)
             if node.wall_us - current.started_at < STEP_TIMEOUT_MS * 1_000:
                 ledger.in_time.add(where)
@@ -132,6 +150,24 @@ class Code:
             return f"did {label}"
 
         return end
+
+    def _is_told_to_stop(self, within_ms: int) -> bool:
+        """Work for so long in a thread, or until the stop signal is set."""
+        thread, current = threading.current_thread(), current_step()
+        assert isinstance(thread, SteppedThread)
+        self._ledger.note(current.run_id, WATCHFUL)
+        for _ in range(within_ms // _LOOK_MS):
+            thread.sleep(_LOOK_MS / 1_000)
+            if current.cancelled.is_set():
+                return True
+        return False
+
+    def _stop_early(self, label: str) -> str:
+        if self._draw.chance.random() < 0.3:
+            self._world.mark("a step raised when told to stop")
+            raise ConnectionError(label)
+        self._world.mark("a step returned when told to stop")
+        return f"{STOPPED}{label}"
 
 
 _BEGIN: list[Callable[..., Callable[[], str]]] = []

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._engine.views.stream import StreamReader
-from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.policy import Policy, parse_policy
 from osprotocol._lifecycle.state import Event
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import read_survey
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from tests.lab.sim.crossings.ledger import Ledger
 
 TASKS = ("sim.job", "sim.chore")
+STOPPED = "stopped before the end of "
+"""Begins the result of a try that returns early."""
 _EXPECTED_ERRORS = {
     *("ConnectionError", "StepFailedError", "StepTimedOutError", "PartialFailureError"),
     *("ChildFailedError", "RunTimedOutError"),
@@ -33,6 +35,7 @@ _EXPECTED_ERRORS = {
 _STREAMING = "SELECT run FROM kept_parts UNION SELECT run FROM parts WHERE event IS NOT NULL"
 _JOURNAL = "SELECT number, type, position, name FROM journal WHERE run = ? ORDER BY number"
 _WARNINGS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'warning'"
+_ERRORS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ? AND level = 'error'"
 
 
 def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked | None) -> str | None:
@@ -49,6 +52,8 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
                 return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
         case "run.mismatched" if data["key"] != "1":  # releases differ only in their first step
             return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
+        case "step.completed" if str(data).startswith(STOPPED):
+            return f"{run} has a result for step {event.position}, whose try {data}"
         case "step.failed" | "step.retrying":
             return _false_timeout(ledger, run, event, data.get("error", data))
         case "request.opened" if asked is not None:
@@ -67,6 +72,23 @@ def repeated(run: Run, label: str, *, once: bool) -> str | None:
     if once and run.begun[label] > len(asked) and "run.retrying" not in run.seen:
         return f"the at-most-once effect {label} of {run} began again, and nobody was asked"
     return None
+
+
+def repeated_by_retry(ledger: Ledger, run: Run, label: str) -> str | None:
+    """An operator's retry repeats an at-most-once step that was cut off only after somebody has said so."""
+    answers = 0
+    for earlier in run.lineage:
+        answers += sum(
+            asked.reason in ("interrupted", "uncertain") and asked.outcome == "answered"
+            for asked in earlier.requests.values()
+        )
+        if earlier.begun[label] or earlier.origin != "retry":
+            break
+    was_cut_off = earlier is not run and label in earlier.in_doubt and label not in earlier.done
+    if not was_cut_off:
+        return None
+    ledger.world.mark("a retry met a cut-off at-most-once step")
+    return None if answers else f"the at-most-once effect {label} was cut off, and the retry {run} did not ask"
 
 
 # ------------------------------------------------------------------ nothing begins while it is held
@@ -146,20 +168,36 @@ def _needless_question(ledger: Ledger, asked: Asked) -> str | None:
 # ------------------------------------------------------------------ a cancel runs its cleanup, or asks
 
 
+def _policy_of(ledger: Ledger, run: Run) -> Policy:
+    ((stored,),) = ledger.world.rows("SELECT policy FROM runs WHERE id = ?", run.id)
+    return parse_policy(stored)
+
+
+def _may_be_forced(ledger: Ledger, run: Run) -> bool:
+    return any(above.id in ledger.forced or not _policy_of(ledger, above).graceful for above in run.ancestry)
+
+
+def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
+    """A cleanup that a cancelled run has reached finishes, or the run's log has an error, unless it was forced."""
+    for run in ledger.runs():
+        unfinished = sorted(run.cleanups - run.done.keys())
+        if run.status == "cancelled" and unfinished and not _may_be_forced(ledger, run):
+            ledger.world.mark("a cleanup did not finish")
+            if not any("cleanup" in message for (message,) in ledger.world.rows(_ERRORS, run.id)):
+                yield f"{run} did not finish its cleanup {unfinished}, and its log has no error"
+
+
 def _skipped_cleanup(ledger: Ledger, run: Run) -> str | None:
     if "charge" not in run.done or not run.begun["charge"] or run.begun["refund"] or run.has_left:
         return None
-    for one in run.ancestry:
-        ((stored,),) = ledger.world.rows("SELECT policy FROM runs WHERE id = ?", one.id)
-        options = parse_policy(stored)
-        if one.id in ledger.forced or not options.graceful:
+    if _may_be_forced(ledger, run):
+        return None
+    if run.is_cancelling or "run.timed-out" in run.seen:
+        # The time for a cleanup counts from the last claim, and stands still while the run asks.
+        began_us = max(run.seen.get("run.cancelling") or run.seen["run.timed-out"], run.seen["run.claimed"])
+        is_late = ledger.world.now_us - began_us >= _policy_of(ledger, run).graceful_timeout_ms * 1_000 - NOTICED_US
+        if is_late and run.seen.get("run.mismatched", 0) < began_us:
             return None
-        if one is run and (one.is_cancelling or "run.timed-out" in one.seen):
-            # The time for a cleanup counts from the last claim, and stands still while the run asks.
-            began_us = max(one.seen.get("run.cancelling") or one.seen["run.timed-out"], one.seen["run.claimed"])
-            is_late = ledger.world.now_us - began_us >= options.graceful_timeout_ms * 1_000 - NOTICED_US
-            if is_late and one.seen.get("run.mismatched", 0) < began_us:
-                return None
     why = " after a deploy" if "run.mismatched" in run.seen else " after a retry" if "run.retrying" in run.seen else ""
     return f"{run} was cancelled by {run.cancelled_by}{why}, and ended charged and not refunded"
 

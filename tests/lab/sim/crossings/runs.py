@@ -39,6 +39,8 @@ class Run:
         seen: when it last had an event of each type.
         done: the position of each step that it has completed in this chapter, by the step's label.
         begun: how often the effect with a label began in it; `positions` are those of their steps.
+        in_doubt: the labels of the effects that began, and did not raise an error of their own.
+        cleanups: the labels of the cleanup steps that its code has reached in this chapter and attempt.
         inputs: the arguments of each chapter.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
         code: that of its last claim; `lost_codes` are those of the claims that ended without a clean release.
@@ -68,6 +70,8 @@ class Run:
     done: dict[str, str] = field(default_factory=dict)
     begun: Counter[str] = field(default_factory=Counter)
     positions: set[str] = field(default_factory=set)
+    in_doubt: set[str] = field(default_factory=set)
+    cleanups: set[str] = field(default_factory=set)
     inputs: list[dict[str, Any]] = field(default_factory=list)
     requests: dict[str, Asked] = field(default_factory=dict)
 
@@ -148,6 +152,7 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
         case "run.started" | "run.continued":
             run.inputs.append(data)
             run.done, run.has_left = {}, False
+            run.cleanups.clear()
         case "run.paused":
             run.paused_us = now_us
         case "run.resumed":
@@ -158,6 +163,7 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
             run.paused_us, run.cancelled_by = None, run.cancelled_by or data["by"]
         case "run.retrying":
             run.has_left, run.retries_until_us = False, now_us + 150_000
+            run.cleanups.clear()
         case "step.retrying":
             run.retries_until_us = data["until"]
         case "step.completed" if isinstance(data, str):

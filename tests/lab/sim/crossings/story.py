@@ -19,7 +19,7 @@ from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
 from tests.lab.sim.crossings.options import CALLBACKS, QUEUES, Draw
-from tests.lab.sim.crossings.release import ROOTS, Code
+from tests.lab.sim.crossings.release import ROOTS, WATCHFUL, Code
 from tests.lab.sim.disk import the_disk
 from tests.lab.sim.node import Node
 from tests.lab.sim.watching import early_timers, late_votes
@@ -41,7 +41,7 @@ _BATCHES = (
     *("_engine.runs.admission._AT_ONCE", "_engine.worker.timers._DUE_AT_ONCE", "_engine.worker.versions._AT_ONCE"),
 )
 """The sizes that are made so small that a few runs fill them."""
-_Job = Callable[[Office], Awaitable[None]]
+_Job = Callable[[Office], Awaitable[object]]
 
 
 def _callback(*args: object) -> None:
@@ -94,6 +94,7 @@ class Crossing:
     def _new_node(self, *, worker: bool) -> Node:
         linger_ms, concurrency = self._chance.choice((0, 100, 1_000)), self._chance.choice((2, 3, 100, 100))
         node = self.world.new_node(worker=worker, linger_ms=linger_ms, concurrency=concurrency)
+        node.loop.has_stepped_threads = WATCHFUL in self._draw.features
         node.queues = frozenset(QUEUES)
         self._release_by_node[node] = self._release
 
@@ -278,7 +279,7 @@ class Crossing:
             ledger.look()
             ledger.report(*late_votes(world), *early_timers(world))
             ledger.report(*rules.forgotten_replies(ledger), *rules.dropped_answers(ledger))
-            ledger.report(*rules.remaining_parts(ledger))
+            ledger.report(*rules.remaining_parts(ledger), *rules.unreported_cleanups(ledger))
         if not world.problems and self._draw.features & {"task.keep", "workflow.keep"}:
             self._outlast_keep()
         if not world.problems and "client.delete" not in self._draw.features:  # that dismisses a failure
