@@ -3,7 +3,7 @@
 from typing import Final
 
 RETRY: Final = "a retry keeps completed steps, and executes the others again, even if they have had their effect"
-RETRY_AGAIN: Final = "another retry may do the same work twice, with new idempotency keys"
+RETRY_AGAIN: Final = "another retry may do the same work twice"
 FORK: Final = (
     "a fork executes all later steps again with new idempotency keys, even at_most_once ones, "
     "and keeps the earlier ones, even if a cleanup has undone them"
