@@ -12,7 +12,9 @@ STABLE_REPLAY: Final = 2
 """Draws, digests, verdicts and the cleanup of stopped branches, as 0.3.0 records them."""
 SAFE_RECOVERY: Final = 3
 """Cleanups that wait for a person or for matching code, and what else 0.3.0 would execute or end wrongly."""
-NEWEST_FORMAT: Final = SAFE_RECOVERY
+STOPPED_WORK: Final = 4
+"""A stopped branch that is cancelled inside a `try` with a `finally` block, where 0.4.0 would begin further steps."""
+NEWEST_FORMAT: Final = STOPPED_WORK
 
 
 def tried_field(format: int) -> str:

@@ -7,6 +7,7 @@ import logging
 import pytest
 
 from osprotocol import Cancel, Context, Retry, RetryLater, current_step, step, task, testing, workflow
+from osprotocol._runtime.core import groups
 from osprotocol.errors import StepFailedError
 from tests.runtime.connected import connected
 
@@ -401,3 +402,44 @@ async def test_a_cancel_between_attempts_warns_if_the_handler_repeats_a_step(cli
     run = await start(client, failing_then(lambda ctx, reason: ctx.step(note, reason)), retry=Retry(3, delay_ms=60_000))
     await cancel(client, run)
     assert any("step note ran in the failed attempt" in line.message for line in await run.read_logs())
+
+
+async def stopped_in_a_try_block(client):
+    async def loser(ctx):
+        try:
+            await ctx.step(held, "work")
+            await ctx.step(note, "more work")
+        finally:
+            await ctx.step(note, "unlock")
+
+    async def code(ctx):
+        await ctx.first(loser(ctx), ctx.sleep(1))
+        await ctx.wait_for_approval("Done?")
+
+    run = await start(client, code)
+    await client.clock.advance(1)
+    gate("work").set()
+    await client.clock.settle()
+    await client.crash()
+    return run
+
+
+async def status_after_replay(client, run):
+    async with testing.connect(beside=client) as heir:
+        again = await heir.get(run.id)
+        await again.approve()
+        return await again.wait()
+
+
+@connected
+async def test_a_stopped_branch_begins_no_step_before_its_finally_block(client):
+    run = await stopped_in_a_try_block(client)
+    assert (await status_after_replay(client, run), done) == ("completed", ["work", "unlock"])
+
+
+@connected
+async def test_such_a_step_is_replayed_if_an_earlier_release_began_it(client, monkeypatch):
+    with monkeypatch.context() as earlier:
+        earlier.setattr(groups, "_may_begin", lambda attempt, branch: True)
+        run = await stopped_in_a_try_block(client)
+    assert (await status_after_replay(client, run), done) == ("completed", ["work", "more work", "unlock"])

@@ -7,7 +7,6 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from types import FrameType
 from typing import Any, Protocol
 from weakref import WeakSet
 
@@ -15,7 +14,6 @@ from osprotocol._runtime.call_sites import Call
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.cleanup import (
     frames_of,
-    frames_of_branch,
     handles_cancel,
     is_before_finally,
     is_in_cleanup,
@@ -189,11 +187,15 @@ class Branch:
         """Note that its newest operation was a wait in a `ctx.first`."""
         self.last_wait = self.count, ended_at
 
-    async def perform(self, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
-        """Await an operation of its code, shielded from a stop if it is part of a cleanup."""
+    @property
+    def may_be_shielded(self) -> bool:
+        """Whether it was stopped, and its newest operation would continue in a cleanup block."""
+        return self.operation in _SHIELDED and self.is_stopped and self.may_clean_up
+
+    async def perform(self, operation: Coroutine[Any, Any, Any], *, is_shielded: bool) -> Any:
+        """Await an operation of its code."""
         self.handles_cancel = False
-        if self.is_stopped and self.may_clean_up and name in _SHIELDED:
-            self.is_shielded = _shields(list(frames_of_branch()))
+        self.is_shielded = is_shielded
         try:
             return await operation
         finally:
@@ -202,7 +204,9 @@ class Branch:
     def note_stop(self) -> None:
         """After a group was stopped, find out whether its code is in a cleanup, or has one to run."""
         if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
-            self.is_shielded = self.operation in _SHIELDED and _shields(list(frames_of(self.code)))
+            frames = list(frames_of(self.code))
+            # Before a `finally` block, the step that was already called returns its result, as in earlier releases.
+            self.is_shielded = self.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames))
             self.handles_cancel = not self.is_shielded and handles_cancel(self.code)
 
     def note_cancel(self) -> None:
@@ -322,10 +326,6 @@ class Branch:
         while branch is not None and branch.group is not None and not (branch.cancelled_at or branch.is_shielded):
             yield branch.group
             branch = branch.parent
-
-
-def _shields(frames: list[FrameType]) -> bool:
-    return is_in_cleanup(frames) or is_before_finally(frames)
 
 
 def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:

@@ -6,11 +6,12 @@ import asyncio
 from collections.abc import Coroutine, Iterable
 from typing import Any
 
-from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
 from osprotocol._runtime.core.cancellation import STOPPED
+from osprotocol._runtime.core.cleanup import frames_of_branch, is_before_finally, is_in_cleanup
 from osprotocol._runtime.signals import BranchStopped
 
 
@@ -54,6 +55,20 @@ def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
     return not (is_old or replay.has_passed(after(group.position)))
 
 
+def _may_begin(attempt: Attempt, branch: Branch) -> bool:
+    """Return whether a stopped branch may begin the step that it is calling, which is true in a cleanup block."""
+    frames = list(frames_of_branch())
+    if is_in_cleanup(frames):
+        return True
+    if not is_before_finally(frames):
+        return False
+    # Releases up to 0.4.0 also began the remaining steps of the `try` block.
+    has_begun = after(branch.position) in attempt.replay.recorded
+    if not has_begun:
+        attempt.out.require_format(STOPPED_WORK)
+    return has_begun
+
+
 async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
     """Perform an operation for the code of a branch, and raise one `CancelledError` in it if the branch is stopped.
 
@@ -61,7 +76,7 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
     to compensate, and is cancelled at its next operation. Inside one, the cleanup has to see the cancel.
     """
     try:
-        value = await branch.perform(name, operation)
+        value = await branch.perform(operation, is_shielded=branch.may_be_shielded and _may_begin(attempt, branch))
     except BranchStopped:
         if not branch.may_clean_up:
             raise
