@@ -247,6 +247,7 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "fail, may retry": lambda story: c.Fail(story.state.epoch, ERROR, retry=True),
     "end cancelled": lambda story: c.EndCancelled(story.state.epoch),
     "pass timeout": lambda story: c.PassTimeout(story.state.epoch),
+    "extend the cleanup": lambda story: c.ExtendCleanup(story.state.epoch, 1_000_000),
     "await stopped work": lambda story: c.AwaitStopped(story.state.epoch),
     "require format": lambda story: c.RequireFormat(story.state.epoch, 2),
     "next chapter": lambda story: c.ContinueWith(

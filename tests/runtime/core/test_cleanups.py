@@ -359,6 +359,36 @@ async def test_a_cleanup_that_fails_in_one_branch_is_reported_and_lets_the_other
     assert ("the bank is down" in await problem_of(run), done) == (True, ["flush", "unlock"])
 
 
+def hosting(block):
+    async def framework(ctx):
+        await asyncio.gather(ctx.sleep(600), undoing_with(block)(ctx))
+
+    async def code(ctx):
+        try:
+            await ctx.host(framework(ctx))
+        finally:
+            await ctx.sleep(3)
+            await ctx.step(note, "last")
+
+    return code
+
+
+@pytest.mark.parametrize("crash_after_s", [1, 3])
+@connected
+async def test_hosted_tasks_finish_their_cleanups_after_the_first_has_ended(client, crash_after_s):
+    run = await cancel(client, await start(client, hosting(polling)), crash_after_s)
+    await client.crash()
+    async with testing.connect(beside=client) as heir:
+        await heir.clock.advance(9)
+        assert (await problem_of(await heir.get(run.id)), done) == (None, ["flush", "unlock", "last"])
+
+
+@connected
+async def test_an_error_in_the_cleanup_of_such_a_task_is_reported(client):
+    run = await cancel(client, await start(client, hosting(lambda ctx: ctx.step(broken))), 5)
+    assert "the bank is down" in await problem_of(run)
+
+
 UNFINISHED = {"raises": lambda ctx: ctx.step(broken), "is cut off": lambda ctx: ctx.sleep(60)}
 
 

@@ -178,3 +178,29 @@ async def test_a_handle_that_is_told_of_an_older_change_while_it_reads_sees_the_
 
         engine.get = overtaken
         assert (await client.get(run.id)).status == "completed"
+
+
+@pytest.mark.parametrize("is_paid_in_time", [False, True])
+async def test_a_retry_warns_if_a_message_wins_a_race_that_it_had_lost(is_paid_in_time):
+    outages = [ConnectionError()]
+
+    def mail() -> None:
+        if outages:
+            raise outages.pop()
+
+    @workflow(name="races.late-message")
+    async def order(ctx: Context) -> None:
+        try:
+            await ctx.step(mail)
+        finally:
+            winner, _ = await ctx.first(ctx.wait_for_message("paid", key="A7"), ctx.sleep(100))
+            await ctx.step(str, ["ship", "restock"][winner])
+
+    async with testing.connect(autojump=False) as client:
+        run = await order.start()
+        await client.clock.advance(1 if is_paid_in_time else 110)
+        await client.send("paid", key="A7")
+        await run.wait()
+        retry = await run.retry()
+        await retry.result
+        assert any("lost before the retry" in line.message for line in await retry.read_logs()) != is_paid_in_time

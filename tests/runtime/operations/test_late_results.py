@@ -137,7 +137,7 @@ async def test_a_retry_uses_the_late_result_of_a_hosted_step_that_was_cut_off(is
     @step(at_most_once=True)
     def pay() -> str:
         loop.call_soon_threadsafe(began.set)
-        current_step().cancelled.wait(LONG_S)
+        threading.Event.wait(current_step().cancelled, LONG_S)  # without seeing the signal, as a slow bank would
         return "paid"
 
     async def ship() -> str:

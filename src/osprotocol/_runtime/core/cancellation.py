@@ -14,7 +14,7 @@ from typing import Any, NoReturn, Protocol
 
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of, groups_around, host_of, is_beside
 from osprotocol._lifecycle.state import RunState
@@ -171,6 +171,16 @@ class Cancellation:
         finally:
             self._stopped.remove(branch)
         raise AssertionError("only an exception ends this wait")
+
+    def lets_others_clean_up(self) -> bool:
+        """Return whether a branch or task that ends after the run's cancel leaves the others to their own cleanups.
+
+        Releases up to 0.4.0 stopped them. Ask only if that makes a difference: it keeps their workers from the run.
+        """
+        if not self.is_delivered or self._journal.replay.cancel_format < STOPPED_WORK:
+            return False
+        self._journal.out.require_format(STOPPED_WORK)
+        return True
 
     def note_error(self, error: BaseException) -> bool:
         """Note an error with which code ends, and return whether it means that the run's cleanup has failed."""

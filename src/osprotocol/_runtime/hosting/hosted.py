@@ -22,6 +22,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
 from osprotocol._runtime.core.cancellation import Straggler
+from osprotocol._runtime.core.cleanup import application_frames
 from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
 from osprotocol._runtime.core.gate import QUIET_ROUNDS
 from osprotocol._runtime.core.groups import stop
@@ -127,10 +128,12 @@ class Hosted:
     async def _ended(self, task: asyncio.Task[Any]) -> BaseException | None:
         """Wait until the code and its operations have ended. Return the signal that ended them, if any."""
         attempt, signal = self.attempt, None
-        while not task.done() or self._open:
-            if task.done() and (signal is not None or self._stop is not None or not self._exposed):
-                for branch, group in list(self._open.items()):
-                    self._withdraw(branch, group)
+        while True:
+            is_finished = task.done() and not self._waits_for_cleanup()
+            if is_finished and not self._open:
+                return signal
+            if is_finished and (signal is not None or self._stop is not None or not self._exposed):
+                self._withdraw_all()
             self._wait = Wait()
             try:
                 await attempt.scheduler.wait_on(self._branch, self._wait)
@@ -139,12 +142,38 @@ class Hosted:
                 raise
             except (asyncio.CancelledError, BranchStopped) as raised:
                 if isinstance(raised, asyncio.CancelledError) and attempt.cancellation.is_delivered:
-                    # No task passes the run's cancel on to these, and it may have closed what they wait for.
-                    for branch in [one for one in self._withdrawn if one.wait is not None and one.step is None]:
-                        attempt.scheduler.cancel_branch(branch)
+                    self._cancel_withdrawn()
                 signal = raised
                 self._cancel(str(raised))
-        return signal
+
+    def _waits_for_cleanup(self) -> bool:
+        """Return whether the run's cancel is still unwinding a task. `asyncio.gather` raises after the first."""
+        attempt = self.attempt
+        if not (self._has_seen_cancel and attempt.cancellation.is_delivered):
+            return False
+        cancelled = (task for task in self.tasks if task.cancelling() and task not in attempt.scheduler.branches)
+        unwinding = [task for task in cancelled if any(application_frames(task))]
+        if not unwinding or not attempt.cancellation.lets_others_clean_up():
+            return False
+        for task in unwinding:
+            task.remove_done_callback(self._on_unwound)
+            task.add_done_callback(self._on_unwound)
+        return True
+
+    def _on_unwound(self, task: asyncio.Task[Any]) -> None:
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self.attempt.cancellation.note_error(error)  # nothing awaits the task any more
+        self._wake()
+
+    def _withdraw_all(self) -> None:
+        for branch, group in list(self._open.items()):
+            self._withdraw(branch, group)
+
+    def _cancel_withdrawn(self) -> None:
+        """No task passes the run's cancel on to withdrawn operations, and it may have closed what they wait for."""
+        for branch in list(self._withdrawn):
+            if branch.wait is not None and branch.step is None:
+                self.attempt.scheduler.cancel_branch(branch)
 
     def stop(self) -> None:
         """Cancel the code, because a group has stopped its branch."""

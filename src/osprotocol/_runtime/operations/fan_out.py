@@ -145,11 +145,9 @@ class FanOut(BranchGroup):
         attempt = self._attempt
         if self._is_closed or attempt.cancellation.is_held_back:
             attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
-        # After that cancel, each branch is in its own cleanup. Up to 0.4.0, one that failed stopped the others.
-        is_cancelled = self._is_closed and attempt.cancellation.is_delivered
-        if is_cancelled and self.position not in attempt.replay.cleaned_groups:
-            return
         stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
+        if stops and self._is_closed and attempt.cancellation.lets_others_clean_up():
+            return
         if stops and not self.is_stopped:
             self.failure = error
             stop(attempt, self)

@@ -260,7 +260,7 @@ class Try:
         if self._call.definition.options.timeout is not None:
             attempt.worker.threads.hurry_next()
         call_function = self._call_with_django if DJANGO in sys.modules else self._call_function
-        future = attempt.worker.loop.run_in_executor(attempt.worker.threads, call_function, step, variables)
+        future = attempt.worker.loop.run_in_executor(attempt.worker.threads, partial(call_function, step, variables))
         if attempt.claim.state.line is not None or attempt.claim.state.parent is not None:
             attempt.cancellation.watch_thread(future, step.ref)
         try:
