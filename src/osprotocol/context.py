@@ -602,7 +602,10 @@ class CurrentStep(ABC):
     @property
     @abstractmethod
     def cancelled(self) -> threading.Event:
-        """Set when the run is cancelled or the step times out. You can use it in threads."""
+        """Set when the run is cancelled or the step times out. You can use it in threads.
+
+        A step that finds it set should raise. Whatever it returns then is discarded, and a retry executes it again.
+        """
 
     @property
     def transaction(self) -> Any:

@@ -201,7 +201,8 @@ def step(function: Any = None, /, **options: Any) -> Any:
         retry: the number of retries, or a `Retry`.
         timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`.
         raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
-        at_most_once: if a crash interrupts the step, a person decides whether it runs again. Not allowed with retries.
+        at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again.
+            Not allowed with retries.
         codec: a `StepCodec`, for results that pydantic cannot restore.
         process: run the step in a separate process, which can use another core and is killed on a timeout or a
             cancellation.

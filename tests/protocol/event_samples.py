@@ -85,7 +85,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"data": {"format": 2}},
         ),
         "run.draining": Sample(
-            "The run begins or ends a wait for a thread or a child run that was stopped, or for a free thread.",
+            "The run begins or ends a wait for stopped work, or a cleanup gets more time.",
             {"step": "the step whose thread keeps the run's slot under a limit, or null"},
             {"data": {"step": "sync_account"}},
         ),
@@ -113,7 +113,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         ),
         "run.cancelled": Sample(
             "The run is cancelled, and its cleanup has ended.",
-            _BY,
+            _BY | {"error": "why the cleanup did not finish, if it did not"},
             {"status": "cancelled", "data": {"by": "ann", "reason": "not needed"}},
         ),
     },
@@ -220,6 +220,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             "A step failed, and is not retried.",
             _ERROR
             | {"attempts": "number of tries", "terminal": "true if a retry cannot help"}
+            | {"cutOff": "true if its last try was stopped or its process died"}
+            | {"retryAfterMs": "the delay of its `RetryLater`"}
             | {"raises, args, attributes, fields, text": "of an exception declared with `raises=`"}
             | {"failedIn": "the run in which it failed, if this run took the failure over"}
             | _ARGUMENTS
@@ -235,6 +237,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "type": "`step.completed` or `step.failed`",
                 "epoch, digest": "of the attempt and the arguments",
                 "result": "what it returned",
+                "finished": "true with a result: the step had not seen its stop signal. Absent up to 0.4.0",
             }
             | _TITLE,
             {

@@ -18,7 +18,8 @@ class Cancel(Options):
     Attributes:
         reason: the default reason, used if you pass none to `cancel()`.
         graceful: whether cleanup code runs before the run ends. It may use steps.
-        graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take.
+        graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take. Under the default of ten
+            seconds, the retry delays of its steps do not count, up to an hour in all.
         before_cancel: called without arguments before the cancellation. If it returns False, the run continues. Not
             stored.
         after_cancel: called when the run is cancelled, with the reason if it takes an argument. Not stored.

@@ -140,6 +140,7 @@ class RunSnapshot(Wire):
         spending: what the run has spent and may spend; None if it has no budget and has spent nothing.
         stuck: why the run does not continue, for example because no running worker has its workflow.
         retrying: the last error and the next try, while the run or one of its steps retries.
+        error: why the run failed, or why the cleanup of a cancelled run did not finish.
         damaged: a description of the damage if the stored record is damaged, else None.
         excerpt: in a list of runs, the beginning of its arguments in one line, without secrets.
     """
