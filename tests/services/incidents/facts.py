@@ -132,6 +132,33 @@ async def timed_out(it):
     return "4 runs of dawdling timed out"
 
 
+@workflow(name="refunding")
+async def refunding(ctx: Context, seconds: int) -> None:
+    try:
+        await ctx.sleep(600)
+    finally:
+        await ctx.sleep(seconds)
+        raise ConnectionError("the <bank> is down")
+
+
+async def cleanup(it):
+    await it.client.start_many(refunding, [1, 1, 60, 60])
+    await it.client.clock.settle()
+    await it.client.cancel_many(workflow=refunding)
+    await it.client.clock.advance(20)
+    return "4 cleanups of refunding did not finish"
+
+
+@fact
+async def an_unfinished_cleanup_shows_on_the_page_of_its_run(it):
+    await cleanup(it)
+    async with it.made.http("operator") as http:
+        pages = [(await http.get(f"/runs/{run.id}")).text for run in (await it.client.runs()).items]
+    problems = "it raised ConnectionError: the &lt;bank&gt; is down", "it was cut off after 10 s"
+    headings = [f'Cancelled, but <bdi class="text">the cleanup did not finish: {problem}' for problem in problems]
+    assert [sum(heading in page for page in pages) for heading in headings] == [2, 2]
+
+
 async def callback(it):
     for _ in range(4):
         run = await dawdling.with_options(RunOptions(on_complete=lambda _: 1 / 0)).start()
@@ -181,7 +208,7 @@ def shows_everywhere(cause, level):
     return check
 
 
-FACTS += [shows_everywhere(one, "note") for one in (failed, expired, timed_out, callback, refused, hung)]
+FACTS += [shows_everywhere(one, "note") for one in (failed, expired, timed_out, cleanup, callback, refused, hung)]
 FACTS += [shows_everywhere(one, "bad") for one in (no_worker, unanswerable)]
 
 # ------------------------------------------------------------------ messages
