@@ -10,6 +10,12 @@ POSSIBLE = [scenario for scenario in SCENARIOS if scenario.needs <= HttpHarness.
 
 # Functions do not travel: who starts a run over HTTP cannot give it any (contract, section 9).
 NOT_OVER_HTTP = {
+    "a_client_leaves_callbacks_to_a_worker",
+    "a_client_calls_the_callbacks_that_a_dead_worker_left",
+    "a_client_calls_callbacks_while_their_queue_has_no_worker",
+    "a_worker_without_the_should_retry_of_a_start_warns",
+    "a_worker_without_the_before_cancel_of_a_start_warns",
+    "a_worker_with_the_functions_of_a_start_does_not_warn",
     "a_start_replaces_only_the_functions_that_it_gives",
     "async_callbacks_are_awaited_before_the_result",
     "callbacks_of_the_workflow_work_after_a_restart",
