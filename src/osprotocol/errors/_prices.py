@@ -10,6 +10,8 @@ FORK: Final = (
 )
 ANOTHER_KEY: Final = "another key does all the work again, even what has finished under this one"
 ACCEPT: Final = "the call is then skipped, so any new arguments have no effect"
-ACCEPT_AFTER_CRASH: Final = "if an edit has moved the interrupted step, it runs again with another idempotency key"
+ACCEPT_AFTER_CRASH: Final = (
+    "if an edit has moved or replaced the interrupted step, it runs again with another idempotency key"
+)
 CONTINUE: Final = "steps without a recorded result then run, even if they have run before"
 BACKFILL: Final = "a backfill uses today's rule, so it repeats periods that ran at other times under an earlier one"

@@ -49,3 +49,22 @@ async def a_cancelled_item_of_a_map_has_its_reason(h):
     await request.reject("duplicate")
     with pytest.raises(RunError, match=r"'R-1': cancelled: .*duplicate"):
         await execution.result
+    assert "run.format-raised" in [event.type async for event in execution.events()]  # 0.4.0 has another text
+
+
+@scenario(5)
+async def the_advice_to_fork_names_its_price(h):
+    """A retry after a cleanup is rejected with what a fork would repeat and keep."""
+
+    async def order(ctx):
+        try:
+            await ctx.wait_for_approval("Ship?")
+        finally:
+            await ctx.step(h.note, "refund")
+
+    execution = await h.start(h.define(order))
+    await h.settle()
+    await execution.cancel()
+    await execution.wait()
+    with pytest.raises(RunError, match=r"fork.*new idempotency keys.*cleanup has undone"):
+        await execution.retry()

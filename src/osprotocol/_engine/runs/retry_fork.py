@@ -33,10 +33,11 @@ from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
-from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError
+from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError, _prices
 from osprotocol.protocol.run import RunStatus
 
 _UNSUCCESSFUL = (RunStatus.FAILED, RunStatus.CANCELLED)
+_USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_prices.FORK}"
 _DONE = ("step.completed", "step.failed", "child.started")
 
 
@@ -162,7 +163,7 @@ def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> 
             try:
                 _kept_for_retry(child, transaction.journal(child.key))
             except InvalidTransitionError:
-                advice = f"cleanup steps of its child run {child.id} have run; use fork(after_step=...) instead"
+                advice = f"cleanup steps of its child run {child.id} have run; {_USE_FORK}"
                 raise InvalidTransitionError(state.id, "retry", state.status.value, advice) from None
 
 
@@ -224,7 +225,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         raise InvalidTransitionError(state.id, "retry", state.status.value)
     delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
     if any(event.type in _DONE and not (event.name or "").startswith(STOPPED_TURN) for event in events[delivered:]):
-        advice = "its cleanup steps have run; use fork(after_step=...) with an earlier step"
+        advice = f"its cleanup steps have run; {_USE_FORK}"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
     before = _without_cancelled_children(events[:delivered])
@@ -296,7 +297,8 @@ def _last_kept(events: list[Event], after_step: str | None) -> int:
         problem = "is not a completed step of the run" if not ended else "matches several steps; use the step's key"
         raise InvalidOptionError("after_step", f"{after_step!r} {problem}; 'osp show' lists the steps")
     if ended[0].failure is not None:
-        raise InvalidOptionError("after_step", f"{after_step!r} failed; name an earlier step, or retry the run")
+        advice = f"name an earlier step, or retry the run ({_prices.FORK}; {_prices.RETRY})"
+        raise InvalidOptionError("after_step", f"{after_step!r} failed; {advice}")
     return ended[0].last.number
 
 

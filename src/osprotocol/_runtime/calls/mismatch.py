@@ -28,7 +28,7 @@ _EFFECTS = {
     INPUT: "to continue without these fields",
     RENAME: "to lose the stored value",
     CRASH: (
-        f"if the edit has neither moved nor replaced the step that comes next ({_prices.ACCEPT_AFTER_CRASH}). "
+        f"to continue with this code ({_prices.ACCEPT_AFTER_CRASH}). "
         "'osp respond REQUEST accept --alike' answers for all runs that have stopped in the same way"
     ),
 }

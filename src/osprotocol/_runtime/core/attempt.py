@@ -37,7 +37,7 @@ from osprotocol._runtime.core.pools.threads import StepThreads
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.interruptions import Crash
+from osprotocol._runtime.interruptions import EXCUSED, Crash
 from osprotocol._runtime.records import Previous
 from osprotocol._runtime.replay import CANCEL, CLEANUP, OLD_CODE, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
@@ -431,8 +431,12 @@ class Attempt:
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
         """Stop the run if no patch guards a position against such a crash, and return whether it has."""
-        if is_in_doubt := not all(one.is_patched(position) for one in self.crashes_at(position)):
+        unguarded = [crash for crash in self.crashes_at(position) if not crash.is_patched(position)]
+        is_in_doubt = not all(crash.is_excused(self.claim.workflow) for crash in unguarded)
+        if is_in_doubt:
             self.stop_for_mismatch(after_crash(position, asked, self.caller))
+        elif unguarded:
+            self.claim.warn_once(EXCUSED)
         return is_in_doubt
 
     def stop_before_failure(self) -> bool:

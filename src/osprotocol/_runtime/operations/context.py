@@ -32,7 +32,7 @@ from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
-from osprotocol._runtime.operations.fan_out import FanOut, check_finished, check_size
+from osprotocol._runtime.operations.fan_out import FanOut, FinishingMap, check_finished, check_size
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.matching import check_recorded, take_reusable
 from osprotocol._runtime.operations.patches import Patch
@@ -200,7 +200,8 @@ class EmbeddedContext(Context):
         progress = attempt.residence.track_progress()
         progress.begin(len(values))
         try:
-            group = FanOut(attempt, branch, len(values), stops=not (return_exceptions or finish))
+            kind = FinishingMap if finish else FanOut
+            group = kind(attempt, branch, len(values), stops=not (return_exceptions or finish))
             outcomes = await group.run(make, max_concurrency, progress)
         finally:
             progress.end()

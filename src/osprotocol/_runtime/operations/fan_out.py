@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from osprotocol._foundation import limits
+from osprotocol._lifecycle.formats import STOPPED_WORK
 from osprotocol._lifecycle.positions import after
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
@@ -193,6 +194,16 @@ class FanOut(BranchGroup):
             vars(self.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(self.failure)}))
         if branch.cancelled_at and isinstance(error, Exception):
             self._attempt.claim.warn_once(f"the cleanup of a stopped branch failed: {summary_of(error)}")
+
+
+class FinishingMap(FanOut):
+    """The group of a `ctx.map(..., finish=True)`, whose error describes its failed items."""
+
+    def _on_error(self, branch: Branch, error: BaseException) -> None:
+        if isinstance(error, ChildFailedError) and error._cancel_reason:
+            # An older worker would omit the reason, and the code may pass the error's text to a step.
+            self._attempt.out.require_format(STOPPED_WORK)
+        super()._on_error(branch, error)
 
 
 def check_size(size: int) -> None:

@@ -22,6 +22,7 @@ from osprotocol._services.notifications.recipients import PUSH
 from osprotocol._store.tallies import Counted, Tally, merged
 from osprotocol._text.format import count, duration, listed
 from osprotocol._text.status import failed_try, next_try, with_reason, without_hidden_child
+from osprotocol.errors import _prices
 from osprotocol.protocol._queues import QueueHealth, pauses_in
 
 T = TypeVar("T")
@@ -179,12 +180,13 @@ def _hung(survey: Survey) -> Iterator[Incident]:
         usual = "has never completed before"
         if oldest.usual_us is not None:
             usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
+        remedy = f"cancel and retry ({_prices.CONTINUE}); then set a timeout, or report progress"
         unbounded = [one for one in runs if not one.has_timeout]
         yield Incident(
             "hung", name, len(runs), since,
             _warning_if(any(has_lasted(one, _HANG_WITHOUT_HISTORY, LASTING) for one in unbounded)),
             f"{count(len(runs), 'run')} of {name} may be hung, with no progress for {duration(survey.at - since)}",
-            "cancel and retry; then set a timeout, or report progress" if unbounded else "wait for its timeout",
+            remedy if unbounded else "wait for its timeout",
             f"runs/{oldest.run_id}", f"see run {oldest.run_id}; {step} {usual}", (name,),
         )  # fmt: skip
 
