@@ -141,7 +141,7 @@ BUGS = (
         "a retry does one failed branch again and no other",
         "five hundred failed imports need five hundred retries",
         "_lifecycle/positions.py",
-        "beside = [one for one in collected if one not in causes and _outermost(one) in groups]",
+        "beside = [one for one in collected if one not in causes and outermost(one) in groups]",
         "beside = list[str]()",
         Node(_SENTENCE.format("every_failed_branch_is_executed_again", "lingering")),
         r"2 failed",

@@ -55,6 +55,10 @@ class Join(Wait):
         self.close_group = close_group
 
 
+class StopWait(Wait):
+    """The wait of a branch whose step was told to stop, and has. Only the run's timeout or cancel ends it."""
+
+
 class HostedCode(Protocol):
     """The code of a `ctx.host`, which creates its own tasks; see `hosting/hosted.py`."""
 
@@ -218,6 +222,11 @@ class Branch:
         assert self.task is not None
         self.is_withdrawn = True
         self.task.cancel()
+
+    @property
+    def has_pending_cancel(self) -> bool:
+        """Whether its task was cancelled, and that was not taken back."""
+        return self.task is not None and self.task.cancelling() > 0
 
     def uncancel(self) -> bool:
         """Take back the cancel that has ended its step, and return whether its task had one."""

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of, groups_around, host_of, is_beside
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.agenda import Agenda
-from osprotocol._runtime.core.branches import Branch, Wait
+from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.core.cleanup import was_raised_in_cleanup
 from osprotocol._runtime.core.cleanup_clock import NEVER_US, CleanupClock
@@ -79,7 +79,6 @@ class Cancellation:
         self.stragglers: dict[Straggler, None] = {}
         self.draining: dict[str, Draining] = {}
         self.threads: dict[asyncio.Future[Any], StepRef] = {}
-        self._stopped: set[Branch] = set()
         if journal.claim.state.cancel != "none":
             self.update()
 
@@ -118,7 +117,7 @@ class Cancellation:
             return not self._shield.is_needed()
         if self._lets_hosted_code_catch_up():
             return False
-        shield = Shield(self._scheduler, self._journal.replay, self.clock, self.draining, self._stopped)
+        shield = Shield(self._scheduler, self._journal.replay, self.clock, self.draining)
         if not shield.is_needed():
             return True
         self._shield = shield
@@ -165,11 +164,7 @@ class Cancellation:
         """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
         if branch.is_stopped and self.is_held_back:
             raise BranchStopped  # as in a replay, where the step does not begin again
-        self._stopped.add(branch)
-        try:
-            await self._scheduler.wait_on(branch, Wait(), is_busy=not self.is_held_back)
-        finally:
-            self._stopped.remove(branch)
+        await self._scheduler.wait_on(branch, StopWait(), is_busy=not self.is_held_back)
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:

@@ -41,7 +41,7 @@ class _Cleanup(NamedTuple):
         contexts: variables on which a `finally` block begins with an operation.
         has_other: any other block is executed.
         async_managers: how many of the managers are exited with an await.
-        handles_cancel: a block catches a cancel, or awaits on its way out.
+        handles_cancel: a block catches a cancel, or is a `finally` block.
     """
 
     managers: int
@@ -238,8 +238,7 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
             managers += 1
             async_managers += handler[1].opname == "GET_AWAITABLE"
             continue
-        catches = _may_catch(handler, *_CANCEL_CLASSES) and not _may_catch(handler)
-        handles_cancel |= catches or any(block.offset == first.offset for block in _finally_blocks(code))
+        handles_cancel |= _may_catch(handler, *_CANCEL_CLASSES)
         if handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
             contexts.append(handler[0].argval)
         elif _may_catch(handler, "BaseException"):

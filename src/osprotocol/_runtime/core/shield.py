@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator
 from types import FrameType
 
-from osprotocol._runtime.core.branches import Branch, Join
+from osprotocol._runtime.core.branches import Branch, Join, StopWait
 from osprotocol._runtime.core.cleanup import (
     application_frames,
     frames_of,
@@ -30,26 +30,18 @@ class Shield:
 
     Args:
         children: the positions at which branches wait for child runs.
-        stopped: the branches whose steps were told to stop, and have.
     """
 
-    def __init__(
-        self,
-        scheduler: Scheduler,
-        replay: Replay,
-        clock: CleanupClock,
-        children: Container[str],
-        stopped: Container[Branch],
-    ) -> None:
+    def __init__(self, scheduler: Scheduler, replay: Replay, clock: CleanupClock, children: Container[str]) -> None:
         self._scheduler, self._replay, self._clock = scheduler, replay, clock
-        self._children, self._stopped = children, stopped
+        self._children = children
         # Where the cancel found the code that it interrupts.
         self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(_frames_around(branch))}
         self._unfinished: list[Branch] = []
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
-        if branch.position in self._exposed or branch in self._stopped:
+        if branch.position in self._exposed or type(branch.wait) is StopWait:
             return False
         frames = list(_frames_around(branch))
         # An error that leaves the block may enter a handler that the cancel would have entered.
@@ -72,7 +64,7 @@ class Shield:
     def _is_unfinished(self, branch: Branch, ends_at: int) -> bool:
         if branch.task not in self._scheduler.branches or type(branch.wait) is Join:
             return False
-        is_stopping = branch.step is not None and branch.task.cancelling() > 0
+        is_stopping = branch.step is not None and branch.has_pending_cancel
         if is_stopping and self._clock.shield_ends_at is not None:
             return True  # a second cancel would interrupt the step's own cleanup
         return self.covers(branch) and (branch.is_foreign or not self._waits_in_vain(branch, ends_at))

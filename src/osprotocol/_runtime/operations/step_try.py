@@ -113,12 +113,14 @@ class Try:
         if error is not None:
             has_died = isinstance(error, StepCrashedError) or is_worker_stopping(attempt)
             return Ending.CUT_OFF if is_unwanted or has_died or step.timeout_error else Ending.FAILED
-        if self._is_abandoned:
-            return Ending.CUT_OFF if step.has_seen_stop else Ending.FINISHED
-        if not is_unwanted:
+        if not (is_unwanted or self._is_abandoned):
             return Ending.FINISHED  # also if it has caught its own timeout, and chosen this result
-        has_caught_cancel = branch.is_withdrawn or (branch.task is not None and branch.task.cancelling() > 0)
-        return Ending.CUT_OFF if has_caught_cancel or step.has_seen_stop else Ending.FINISHED
+        return Ending.CUT_OFF if step.has_seen_stop or self._has_caught_cancel() else Ending.FINISHED
+
+    def _has_caught_cancel(self) -> bool:
+        """Return whether a function that has returned was cancelled. No exception reaches a thread."""
+        branch = self._call.branch
+        return not self._is_abandoned and (branch.is_withdrawn or branch.has_pending_cancel)
 
     @property
     def is_cancelled(self) -> bool:

@@ -43,6 +43,10 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
         return RowDetail(run.error.message, is_bad=True)
     if run.status.is_final or run.cancelling:
         return RowDetail(run.cancel_reason or "")
+    return _detail_of_unfinished(run)
+
+
+def _detail_of_unfinished(run: RunSnapshot) -> RowDetail:
     if run.stuck:
         return RowDetail(run.stuck.partition(";")[0], is_bad=not is_pause(run.stuck))
     if run.status is RunStatus.PENDING and run.start_at is not None:
