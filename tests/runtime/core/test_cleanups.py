@@ -473,3 +473,19 @@ async def test_such_a_step_is_replayed_if_an_earlier_release_began_it(client, mo
         earlier.setattr(groups, "_may_begin", lambda attempt, branch: True)
         run = await stopped_in_a_try_block(client)
     assert (await status_after_replay(client, run), done) == ("completed", ["work", "more work", "unlock"])
+
+
+@connected
+async def test_a_stopped_branch_still_compensates_before_its_finally_block(client):
+    async def loser(ctx):
+        try:
+            await ctx.step(held.with_options(timeout=2), "work")
+        except (Exception, asyncio.CancelledError):
+            await ctx.step(note, "refund")
+            raise
+        finally:
+            await ctx.step(note, "unlock")
+
+    run = await start(client, lambda ctx: ctx.first(loser(ctx), ctx.sleep(1)))
+    await client.clock.advance(2)
+    assert (await run.wait(), done) == ("completed", ["work stopped", "refund", "unlock"])

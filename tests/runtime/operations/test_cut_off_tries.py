@@ -1,6 +1,7 @@
 """A try that was cut off never counts as finished."""
 
 import asyncio
+import os
 import threading
 from contextlib import nullcontext, suppress
 
@@ -273,3 +274,16 @@ async def test_a_manual_retry_repeats_an_at_most_once_step_that_raised_by_itself
     run = await job.start(pay)
     await run.wait()
     assert await (await run.retry()).result == "paid"
+
+
+@task(name="cut-off.dying", process=True, at_most_once=True)
+def dying() -> None:
+    os._exit(1)
+
+
+@pytest.mark.slow
+async def test_a_manual_retry_asks_about_an_at_most_once_step_whose_process_died():
+    async with testing.connect(autojump=False) as client:
+        run = await dying.start()
+        await run.wait()
+        assert [request.payload["reason"] for request in (await asking_retry(client, run)).requests] == ["interrupted"]

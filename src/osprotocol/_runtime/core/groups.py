@@ -11,7 +11,7 @@ from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
 from osprotocol._runtime.core.cancellation import STOPPED
-from osprotocol._runtime.core.cleanup import frames_of_branch, is_before_finally, is_in_cleanup
+from osprotocol._runtime.core.cleanup import frames_of_branch, is_before_finally, is_in_cleanup, is_in_handler
 from osprotocol._runtime.signals import BranchStopped
 
 
@@ -62,6 +62,8 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
         return True
     if not is_before_finally(frames):
         return False
+    if is_in_handler(frames):
+        return True  # it got the failure of its step instead of a cancel, and may be compensating
     # Releases up to 0.4.0 also began the remaining steps of the `try` block.
     has_begun = after(branch.position) in attempt.replay.recorded
     if not has_begun:
