@@ -110,7 +110,7 @@ class Context(ABC):
         Raises:
             StepFailedError: the step failed on every attempt. Exception types in ``raises=`` are raised unchanged.
             StepTimedOutError: the last attempt exceeded the step's timeout.
-            StepCrashedError: with ``process=True``, the process of the last attempt died.
+            StepCrashedError: with ``process=True``, the process of the last attempt died, and ``raises=`` lists this.
             BudgetExceededError: the run's budget is spent, and a person declined to raise it.
         """
 
