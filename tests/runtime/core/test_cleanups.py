@@ -3,12 +3,13 @@
 import asyncio
 import contextlib
 import logging
+import re
 
 import pytest
 
 from osprotocol import Cancel, Context, Retry, RetryLater, current_step, step, task, testing, workflow
 from osprotocol._runtime.core import groups
-from osprotocol.errors import StepFailedError
+from osprotocol.errors import InvalidTransitionError, StepFailedError
 from tests.runtime.connected import connected
 
 done = []
@@ -289,7 +290,7 @@ def after_failure(block):
 @connected
 async def test_a_step_in_an_except_block_is_interrupted_and_reported(client, call):
     run = await cancel(client, await start(client, after_failure(lambda ctx: ctx.step(*call))))
-    assert "interrupted ctx.step in an `except` block" in await problem_of(run)
+    assert re.search("interrupted (ctx.step|step 'held') in an `except` block", await problem_of(run))
 
 
 @connected
@@ -411,9 +412,35 @@ async def test_a_forced_cancel_reports_nothing(client):
 
 @connected
 async def test_the_retry_of_such_a_run_warns(client):
-    run = await cancel(client, await start(client, undoing_with(lambda ctx: ctx.step(held, "refund"))), 10)
-    [line] = await (await run.retry()).read_logs()
+    run = await cancel(client, await start(client, after_failure(lambda ctx: ctx.step(held, "refund"))))
+    gate("refund").set()
+    line, *_ = await (await run.retry()).read_logs()
     assert (line.level, "may have undone" in line.message) == ("warning", True)
+
+
+@pytest.mark.parametrize("call", [(held, "refund"), (later, "refund", 9_000)], ids=["running", "retrying"])
+@connected
+async def test_a_run_whose_refund_was_cut_off_cannot_be_retried(client, call):
+    run = await cancel(client, await start(client, undoing_with(lambda ctx: ctx.step(*call))), 1)
+    client._engine.worker.running._record_long_steps()  # as the worker does twice in a second of real time
+    await client.clock.advance(5_000)
+    with pytest.raises(InvalidTransitionError, match="cleanup steps"):
+        await run.retry()
+
+
+@workflow
+async def nested(ctx: Context, depth: int) -> None:
+    try:
+        await (ctx.run(nested, depth - 1) if depth else ctx.sleep(600))
+    finally:
+        await ctx.step(later, f"unlock {depth}", 7, 0 if depth else 5)
+
+
+@connected
+async def test_a_parent_waits_for_the_retries_in_the_cleanups_below_it(client):
+    run = await nested.start(2)
+    await client.clock.settle()
+    assert (await problem_of(await cancel(client, run, 100)), done) == (None, ["unlock 0", "unlock 1", "unlock 2"])
 
 
 def failing_then(block):

@@ -15,6 +15,6 @@ def report_unfinished(transaction: Transaction, runs: Sequence[RunState]) -> lis
     now = transaction.now
     add_tallies(transaction, [Tally("cleanup", run.workflow, now, now, reason=f"see run {run.id}") for run in runs])
     for run in runs:
-        text = f"{cleanup_problem(run)}. Do the rest by hand: a retry does not continue a cleanup"
+        text = f"{cleanup_problem(run)}. Check what it has done, and do the rest by hand"
         transaction.log(LogRow(run.key, now, "error", text, run.attempt))
     return [None] * len(runs)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from osprotocol._engine.runs import admission, chapters, reapproval
+from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
@@ -34,11 +35,12 @@ from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError, _prices
+from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.run import RunStatus
 
 _UNSUCCESSFUL = (RunStatus.FAILED, RunStatus.CANCELLED)
 _USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_prices.FORK}"
-_DONE = ("step.completed", "step.failed", "child.started")
+_EXECUTED = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
 
 
 class NewRun(NamedTuple):
@@ -224,7 +226,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
     if not state.is_final:
         raise InvalidTransitionError(state.id, "retry", state.status.value)
     delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
-    if any(event.type in _DONE and not (event.name or "").startswith(STOPPED_TURN) for event in events[delivered:]):
+    if any(not name.startswith(STOPPED_TURN) for name in _begun_in_cleanup(events[delivered:])):
         advice = f"its cleanup steps have run; {_USE_FORK}"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
@@ -235,6 +237,16 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         replay.set_aside_for_operator(causes)
     _set_aside_unfinished(replay)
     return replay
+
+
+def _begun_in_cleanup(since_cancel: list[Event]) -> Iterator[str]:
+    """Yield the names of a cleanup's steps and child runs. One that was cut off may have had its effect too."""
+    for event in since_cancel:
+        if event.type in _EXECUTED:
+            yield event.name or ""
+        elif event.type == STEPS_RUNNING:
+            cancelled_at = to_iso(since_cancel[0].at)
+            yield from (step["name"] for step in decode(event.value)["steps"] if step["startedAt"] >= cancelled_at)
 
 
 def _causes_of_end(state: RunState, replay: Replay) -> tuple[str, ...] | None:

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, NoReturn, Protocol
 
 from osprotocol._foundation.clock import US_PER_S
@@ -42,6 +42,7 @@ class Straggler:
         what: the operation in words; for one that keeps a slot, the name of its step.
         until: when its successors begin anyway; None for never.
         keeps_slot: it is a thread of a run with a concurrency limit.
+        read_until: returns `until` anew, which may be later by now.
     """
 
     position: str
@@ -50,6 +51,7 @@ class Straggler:
     is_thread: bool = False
     keeps_slot: bool = False
     on_end: Callable[[], None] = lambda: None
+    read_until: Callable[[], int] = lambda: 0
     waits: list[Wait] = field(default_factory=list)
 
 
@@ -244,17 +246,22 @@ class Cancellation:
         if straggler.keeps_slot:
             self._record_wait()
 
-    def add_child(self, position: str, name: str) -> None:
+    def add_child(self, position: str, name: str, run_id: str) -> None:
         """Wait for a child run that was cancelled with its parent, for the cleanup time."""
         state = self._claim.state
         if state.children_moving + state.children_waiting == 0 or position in self._journal.replay.answered:
             return
         since = self._journal.replay.cancelled_at or self._claim.owner.clock.now()
         straggler = Straggler(position, f"child run {name}", since + self.clock.period_us)
+        straggler.read_until = partial(self._end_of_wait_for, run_id, since)
         self.stragglers[straggler] = None
         # It is also called when the child's cleanup is held.
         answered = self._journal.replay.answered
         self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
+
+    def _end_of_wait_for(self, run_id: str, since: int) -> int:
+        child = self._journal.read(self._claim.owner.store.here.find, run_id)
+        return 0 if child is None else self.clock.end_of_wait_for(child, since)
 
     def add_hosted(self, position: str) -> Straggler:
         """Wait for an operation that hosted code has withdrawn, until it is removed."""
@@ -317,7 +324,10 @@ class Cancellation:
                 self._awaited_until = max(one.until or 0 for one in self.stragglers)
                 self._record_wait()
         await self._scheduler.wait_on(branch, wait)
-        self._give_up(straggler)
+        if straggler in self.stragglers and (later := straggler.read_until()) > self._claim.owner.clock.now():
+            straggler.until = later  # the caller finds it again
+        else:
+            self._give_up(straggler)
 
     async def wait_before_end(self, root: Branch, agenda: Agenda) -> None:
         """Wait for the stragglers whose successor is in another run: the next in line, or the parent's cleanup."""

@@ -5,12 +5,18 @@ from __future__ import annotations
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Policy, parse_policy
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 
 NEVER_US = 365 * 86_400 * US_PER_S
 _RETRY_DELAYS_US = 3_600 * US_PER_S
 """Under the default limit, the retry delays of steps do not count until they add up to this."""
+
+
+def _allowed_delays_us(state: RunState) -> int:
+    has_default_limit = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
+    return _RETRY_DELAYS_US if has_default_limit else 0
 
 
 class CleanupClock:
@@ -22,9 +28,8 @@ class CleanupClock:
 
     def __init__(self, scheduler: Scheduler, out: WriteBuffer) -> None:
         self._scheduler, self._out, self._claim = scheduler, out, out.claim
-        limit_ms = parse_policy(out.claim.state.policy).graceful_timeout_ms
-        self.period_us = limit_ms * US_PER_MS
-        self._delays_left_us = _RETRY_DELAYS_US if limit_ms == Policy().graceful_timeout_ms else 0
+        self.period_us = parse_policy(out.claim.state.policy).graceful_timeout_ms * US_PER_MS
+        self._delays_left_us = _allowed_delays_us(out.claim.state)
         self._delayed_until = 0
         self.shield_ends_at: int | None = None
         self._alarm: Timer | None = None
@@ -58,6 +63,11 @@ class CleanupClock:
         if self.shield_ends_at is not None:
             self._end_shield_at(self.shield_ends_at + delay_us)
         self._out.send(c.ExtendCleanup(self._claim.epoch, delay_us))
+
+    def end_of_wait_for(self, child: RunState, since: int) -> int:
+        """Return until when to wait for a cancelled child run, whose retry delays do not count here either."""
+        delays_us = min(_allowed_delays_us(self._claim.state), _allowed_delays_us(child))
+        return min(child.cancel_deadline or 0, since + self.period_us + delays_us)
 
     def _end_shield_at(self, at: int | None) -> None:
         if self._alarm is not None:

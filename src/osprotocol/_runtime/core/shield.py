@@ -91,12 +91,13 @@ def interrupted_cleanup(scheduler: Scheduler) -> str | None:
         if branch.hosted is not None:
             frames += [frame for task in branch.hosted.tasks for frame in application_frames(task)]
         has_effect = branch.operation in _EFFECTS and not branch.is_foreign
+        what = branch.operation if branch.step is None else f"step {branch.step[0]!r}"
         for frame in frames:
             where = f"in {frame.f_code.co_qualname}, line {frame.f_lineno}"
             if is_in_cleanup([frame]):
                 return f"the cancel interrupted a `finally` or `async with` block {where}"
             if has_effect and is_in_handler([frame]):
-                return f"the cancel interrupted {branch.operation} in an `except` block {where}"
+                return f"the cancel interrupted {what} in an `except` block {where}"
     return None
 
 

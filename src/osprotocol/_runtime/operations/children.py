@@ -287,7 +287,7 @@ async def run_child(
         await attempt.pass_boundary(branch, durable=False)
     except asyncio.CancelledError:
         if recorded is not None and attempt.cancellation.is_delivered:
-            attempt.cancellation.add_child(position, child.name)
+            attempt.cancellation.add_child(position, child.name, recorded.run_id or "")
         raise
     except BranchStopped:
         if recorded is None or recorded.begun is None:
@@ -314,7 +314,7 @@ async def run_child(
         outcome = await attempt.scheduler.outcome(branch, position, child.wait)
     except asyncio.CancelledError:
         if attempt.cancellation.is_delivered:
-            attempt.cancellation.add_child(position, child.name)
+            attempt.cancellation.add_child(position, child.name, child.id)
         raise
     finally:
         attempt.cancellation.set_draining(position, None)

@@ -37,7 +37,11 @@ _COUNTED: Final[dict[Counted, tuple[str, str, int | None]]] = {
     "failed": ("{runs} of {name} failed", "see 'osp failures'", 1),
     "expired": ("{runs} of {name} expired", "add workers, or raise its limit or expires=", 3),
     "timed-out": ("{runs} of {name} timed out", "find the slow step, or raise the timeout", 3),
-    "cleanup": ("{cleanups} of {name} did not finish", "read the log of each run, and do the rest by hand", 1),
+    "cleanup": (
+        "{cleanups} of {name} did not finish",
+        "find them with 'osp list --status cancelled --text cleanup', and do the rest by hand",
+        1,
+    ),
     "callback": ("{callbacks} of {name} failed", "see the workers' logs; a callback is not called again", 1),
     "refused": ("Receiver {name} refused {deliveries}", "correct that, and have the service send them again", 3),
     "skipped": ("Receiver {name} skipped {deliveries}", "'osp audit' says why; resend those that you need", None),
