@@ -43,17 +43,19 @@ async def a_step_that_finishes_all_the_same_loses_no_cancel(h: Harness) -> None:
 
 @scenario(7)
 async def steps_that_end_beside_a_cancel_are_no_cleanup(h: Harness) -> None:
-    """A run whose steps only finished what they had begun before the cancel can be retried."""
+    """A run whose steps only caught the cancel can be retried. They were cut off, so the retry executes them."""
     begun = asyncio.Event()
 
     async def slow(name: str) -> str:
+        if name in h.ledger:
+            return name
         begun.set()
         with_grace = asyncio.get_running_loop().create_future()
         try:
             await with_grace
         except asyncio.CancelledError:
             h.ledger.append(name)
-        return name
+        return "unfinished"
 
     @h.workflow
     async def flow(ctx: Context) -> list[str]:
