@@ -48,8 +48,6 @@ _spending = threading.Lock()
 
 _UNRECORDED = Progress(-1)
 _sending = threading.RLock()
-_signalling = threading.Lock()
-"""Held while a stop signal is created, so that the thread of a step and the event loop get the same one."""
 
 
 class Described(Protocol):
@@ -99,6 +97,8 @@ class RunningStep(CurrentStep):
         is_stopped: see `stop`.
     """
 
+    _cancelled: _StopSignal | None = None
+
     def __init__(
         self,
         steps: RunningSteps,
@@ -121,7 +121,6 @@ class RunningStep(CurrentStep):
         self.progress: Progress | None = None
         self.recorded_progress: Progress | None = _UNRECORDED
         self.parts: StepParts | None = None
-        self._cancelled: _StopSignal | None = None
         self.is_stopped = False
         self.awaited: dict[str, None] = {}
         self.returned_at: int | None = None
@@ -154,10 +153,8 @@ class RunningStep(CurrentStep):
 
     @property
     def cancelled(self) -> threading.Event:
-        with _signalling:
-            if self._cancelled is None:
-                self._cancelled = _StopSignal()
-            return self._cancelled
+        # `setdefault` is atomic, so the step's thread and the event loop get the same signal.
+        return self._cancelled or vars(self).setdefault("_cancelled", _StopSignal())
 
     @property
     def has_seen_stop(self) -> bool:
