@@ -290,7 +290,6 @@ def case(number: int, tally: Tally) -> None:
         history.happen()
         _reached(history, history.judge(), tally)
     finally:
-        gc.enable()
         patch.stop()
         room = history.room
         tally.count("histories")
@@ -299,7 +298,10 @@ def case(number: int, tally: Tally) -> None:
         tally.count("turns", room.turns)
         tally.count("deaths", room.deaths)
         tally.marks.update(room.reached)
-        room.end()
+        try:
+            room.end()  # it closes the coroutines that never began only while the collector is off
+        finally:
+            gc.enable()
 
 
 HARNESS = Harness(

@@ -170,12 +170,13 @@ class Attempt:
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
         """Start a branch whose operations have positions that begin with `prefix`."""
-        branch = Branch(prefix, parent, group, () if parent is None else parent.marks, coroutine)
+        branch = Branch(prefix, parent, group, () if parent is None else parent.marks)
         self.scheduler.add(branch, self._execute(coroutine, branch))
         return branch
 
     async def _execute(self, coroutine: Coroutine[Any, Any, Any], branch: Branch) -> None:
         result, error, stall = None, None, self.worker.stall
+        branch.begin(coroutine)
         try:
             result = await drive(coroutine, branch, stall, self.residence, self.cancellation, self.diagnostics)
         except BaseException as raised:  # noqa: BLE001 - whatever the user's code raises ends its attempt

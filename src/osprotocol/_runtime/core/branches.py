@@ -126,7 +126,7 @@ class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
     Attributes:
-        coroutine: all that its task runs.
+        coroutine: all that its task runs, once that has begun.
         calling_task: the task of hosted code for which it performs an operation.
         code: the user's coroutine that it runs in a group; None if it is just one operation.
         operation: the name of the last operation that it has called.
@@ -166,6 +166,10 @@ class Branch:
     def move_to(self, position: str) -> None:
         """Begin again as the branch whose first operation has that position."""
         self.prefix, self.count = position[:-1], 0
+
+    def begin(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+        """Note what its task has begun to run."""
+        self.coroutine = coroutine
 
     def run_code(self, code: Coroutine[Any, Any, Any]) -> None:
         """Note that it runs the user's coroutine, and not just one operation."""
