@@ -76,4 +76,5 @@ async def test_an_error_in_the_cleanup_of_a_cancelled_run_is_logged(value, error
         await execution.cancel()
         assert await execution.wait() is RunStatus.CANCELLED
         lines = [line.message.split(": ")[:2] for line in await execution.read_logs()]
-        assert lines == [["the cleanup after the cancel failed", "InvalidValueError"]] * errors
+        raised = ["the cleanup after the cancel failed", "InvalidValueError"]
+        assert lines == [raised, ["the cleanup did not finish", "it raised InvalidValueError"]] * errors

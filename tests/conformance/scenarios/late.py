@@ -19,6 +19,8 @@ async def a_step_that_finishes_all_the_same_loses_no_cancel(h: Harness) -> None:
 
     async def upload() -> str:
         h.ledger.append("upload")
+        if begun.is_set():
+            return "url"
         begun.set()
         try:
             await asyncio.sleep(3_600)
@@ -36,9 +38,9 @@ async def a_step_that_finishes_all_the_same_loses_no_cancel(h: Harness) -> None:
     await run.cancel()
     await h.error(run, RunCancelledError)
     assert h.ledger == ["upload", "uploaded"]
-    # What it did counts for whoever continues the run.
+    # It had seen the cancel, so nobody knows whether it did all of its work.
     assert await h.result(await run.retry()) == "charge"
-    assert h.ledger == ["upload", "uploaded", "charge"]
+    assert h.ledger == ["upload", "uploaded", "upload", "charge"]
 
 
 @scenario(7)

@@ -31,7 +31,7 @@ def note(what: str) -> None:
     done.append(what)
 
 
-@task
+@task(name="cleanups.note")
 def note_task(what: str) -> None:
     done.append(what)
 
@@ -59,7 +59,7 @@ def later(what: str, seconds: int, times: int = 1) -> None:
 
 
 async def start(client, code, **options):
-    @workflow(name="cancelled", **options)
+    @workflow(name="cleanups.cancelled", **options)
     async def cancelled(ctx: Context) -> None:
         await code(ctx)
 
@@ -174,11 +174,11 @@ async def test_the_exit_of_a_context_manager_finishes(client):
 @connected
 async def test_in_a_paused_workflow_it_finishes_after_the_resume(client):
     run = await start(client, finishing_with(two_steps))
-    await client.pause_workflow("cancelled")
+    await client.pause_workflow("cleanups.cancelled")
     gate("work").set()
     await client.clock.settle()
     await cancel(client, run, 60)
-    await client.resume_workflow("cancelled")
+    await client.resume_workflow("cleanups.cancelled")
     assert (await problem_of(run), done) == (None, ["work", "flush", "unlock", "handler"])
 
 
@@ -214,7 +214,7 @@ async def test_after_one_period_the_cancel_is_raised_in_it_and_handlers_get_thei
     assert done == ["work", "unlock stopped", "handler", "last"]
 
 
-@workflow
+@workflow(name="cleanups.waits")
 async def waits(ctx: Context) -> None:
     await ctx.wait_for_message("never")
 
@@ -400,7 +400,7 @@ async def test_run_and_worker_log_an_unfinished_cleanup_as_an_error(client, capl
     of_run = [line.message for line in await run.read_logs() if line.level == "error"]
     [of_worker] = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
     assert "the cleanup did not finish" in of_run[-1]
-    assert f"run {run.id} of workflow 'cancelled' was cancelled, but the cleanup did not finish" in of_worker
+    assert f"run {run.id} of workflow 'cleanups.cancelled' was cancelled, but the cleanup" in of_worker
 
 
 @connected
@@ -428,7 +428,7 @@ async def test_a_run_whose_refund_was_cut_off_cannot_be_retried(client, call):
         await run.retry()
 
 
-@workflow
+@workflow(name="cleanups.nested")
 async def nested(ctx: Context, depth: int) -> None:
     try:
         await (ctx.run(nested, depth - 1) if depth else ctx.sleep(600))

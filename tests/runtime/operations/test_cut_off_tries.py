@@ -61,7 +61,7 @@ class Job:
         return step(name="work", **options)(work_async if how in ("catches", "hangs") else work)
 
     async def start(self, work, **options):
-        @workflow(name="job", **options)
+        @workflow(name="cut-off.job", **options)
         async def job(ctx: Context) -> str:
             return await ctx.step(work)
 
@@ -163,7 +163,7 @@ async def test_a_late_result_of_an_earlier_release_is_reused_with_a_warning(clie
 
 
 def twice(work, **options):
-    @workflow(name="twice", **options)
+    @workflow(name="cut-off.twice", **options)
     async def calls(ctx: Context) -> list[str]:
         first = await ctx.step(work)
         await ctx.wait_for_approval("Again?")
@@ -232,7 +232,7 @@ async def test_the_answer_settles_only_that_call(client, job, answer, positions)
 async def test_it_asks_wherever_the_step_was_called(client, job, where):
     amounts = [100]
 
-    @task(name="pay", timeout=5, at_most_once=True)
+    @task(name="cut-off.pay", timeout=5, at_most_once=True)
     async def pay_task() -> None:
         await pay(1)
 
@@ -244,7 +244,7 @@ async def test_it_asks_wherever_the_step_was_called(client, job, where):
     async def paying(ctx):
         await ctx.step(pay, amounts[-1])
 
-    @workflow(name="order")
+    @workflow(name="cut-off.order")
     async def order(ctx: Context) -> None:
         if where == "child":
             await ctx.run(pay_task)

@@ -132,7 +132,7 @@ async def timed_out(it):
     return "4 runs of dawdling timed out"
 
 
-@workflow(name="refunding")
+@workflow(name="refunding_late")
 async def refunding(ctx: Context, seconds: int) -> None:
     try:
         await ctx.sleep(600)
@@ -146,7 +146,7 @@ async def cleanup(it):
     await it.client.clock.settle()
     await it.client.cancel_many(workflow=refunding)
     await it.client.clock.advance(20)
-    return "4 cleanups of refunding did not finish"
+    return "4 cleanups of refunding_late did not finish"
 
 
 @fact
