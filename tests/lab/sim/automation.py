@@ -102,7 +102,8 @@ def wrong_ticks(world: World) -> list[str]:
         if len({tick for tick, *_ in started}) != len(started):
             wrong.append(f"a tick of schedule {name} has several runs: {started}")
         # The interval counts from the call, but there are no ticks before the commit that stores the schedule.
-        ticks = max(0, settled_at - since) // US_PER_S - max(0, created_at - since) // US_PER_S
+        # The call itself is a tick if the clock has jumped, so that this commit has the earlier time.
+        ticks = max(0, (settled_at - since) // US_PER_S + 1) - max(0, (created_at - since) // US_PER_S + 1)
         if missed < _MOST_MISSED and len(started) + skipped + missed != ticks:
             told = f"{len(started)} runs, {skipped} skipped and {missed} missed"
             wrong.append(f"schedule {name} had {ticks} ticks; it tells of {told}")
