@@ -302,7 +302,7 @@ async def test_it_leaves_the_ticks_of_a_schedule_with_a_newer_option(old):
     assert (new.workflow, new.missed, new.last_run) == (flows.plain.name, 0, None)
 
 
-@OF_AN_OLDER_FORMAT
+@each_release(lambda format: format < SAFE_RECOVERY)
 async def test_it_leaves_the_ticks_of_a_schedule_whose_input_it_would_misread(old):
     async with only_old(old) as client:
         for name, command in (("new", flows.Withdraw(5)), ("old", flows.Deposit(5))):
