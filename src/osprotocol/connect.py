@@ -306,7 +306,8 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     Uses the default database of `connect`. A workflow with a queue needs a worker for that queue; until there is one,
     this logs a warning and waits.
 
-    Survives a crash: the run. It continues when a worker with this workflow connects to the database.
+    Survives a crash: the run. It continues when a worker with this workflow connects to the database. So a
+    repeated script executes both runs, and logs a warning; with ``with_options(key=...)``, it only continues the first.
 
     Raises:
         RunFailedError: the run failed.
@@ -319,9 +320,21 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
 
     async def main() -> R:
         async with client:
-            return await (await created.start_alone()).result
+            set_own_run = _watch_earlier_runs(client._engine)
+            execution = await created.start_alone()
+            set_own_run(execution.id)
+            return await execution.result
 
     return _run_without_loop(main)
+
+
+def _watch_earlier_runs(engine: Any) -> Callable[[str], None]:
+    """Warn if a script's worker continues earlier runs. Returns a function that takes the id of its own."""
+    if engine.name != "embedded":
+        return lambda run_id: None
+    from osprotocol._engine.worker.earlier_runs import EarlierRuns
+
+    return EarlierRuns(engine.worker).set_own
 
 
 def _run_without_loop(main: Callable[[], Coroutine[Any, Any, R]]) -> R:

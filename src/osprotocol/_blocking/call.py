@@ -15,6 +15,7 @@ from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
 from osprotocol._client.calling_run import given_run_id
 from osprotocol._client.responder import current_prompt
+from osprotocol._foundation import debugger
 from osprotocol._foundation.tasks import start_task
 from osprotocol._tracing.contexts import given_context
 from osprotocol._tracing.provider import caller_context
@@ -98,7 +99,8 @@ class Call(Generic[T]):
             if self._jobs:
                 self._jobs.popleft()()
             elif not self._wakeup.wait(_CHECK_EVERY_S) and not self._outcome:
-                waited_s += _CHECK_EVERY_S
+                if patience_s is not None and not debugger.is_stopped():
+                    waited_s += _CHECK_EVERY_S
                 if patience_s is not None and waited_s >= patience_s and self._take_ticket():
                     raise LoopBlockedError()
                 if self._loop.is_closed():

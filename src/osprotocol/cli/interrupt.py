@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from types import FrameType, TracebackType
 from typing import Any, Self
@@ -30,8 +31,10 @@ class Interrupts:
         may_ask: Ctrl-C asks a person what to do, so it sets no deadline.
 
     Attributes:
-        received: the first signal; None while there was none.
+        received: the first signal, or the one that ended its question; None while there was none.
         came: set when it came.
+        must_stop: set when a signal came that asks nobody.
+        on_question: called on the event loop right after a Ctrl-C that asks, before any task learns of it.
         last_words: what a second Ctrl-C says before it stops the process.
     """
 
@@ -40,6 +43,8 @@ class Interrupts:
         self._may_ask = may_ask
         self.received: signal.Signals | None = None
         self.came = asyncio.Event()
+        self.must_stop = asyncio.Event()
+        self.on_question: Callable[[], None] = lambda: None
         self.last_words = ""
         self._before: dict[signal.Signals, Any] = {}
 
@@ -67,13 +72,17 @@ class Interrupts:
             say(f"stopping; running steps have {time} to finish, press Ctrl-C again to stop immediately")
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
-        if self.received is not None:
-            if number == signal.SIGINT:
-                self._stop_at_once()
+        if self.received is not None and number == signal.SIGINT:
+            self._stop_at_once()
+            return
+        if self.received is not None and not self.is_asking:
             return
         self.received = signal.Signals(number)
         note_interruption()
-        if not (self._may_ask and number == signal.SIGINT):
+        if self.is_asking:
+            self._loop.call_soon_threadsafe(self.on_question)
+        else:
+            self._loop.call_soon_threadsafe(self.must_stop.set)
             process_exit.set_deadline(self._grace_s + CLEANUP_S, self.exit_code)
         self._loop.call_soon_threadsafe(self.came.set)
 
@@ -85,6 +94,11 @@ class Interrupts:
                 os.write(sys.stderr.fileno(), _SHOW_CURSOR)
             os.write(sys.stderr.fileno(), process_exit.last_line(f"\nosp: stopped immediately{self.last_words}"))
         process_exit.exit_now(ExitCode.INTERRUPTED)
+
+    @property
+    def is_asking(self) -> bool:
+        """Whether a person decides what the signal does."""
+        return self._may_ask and self.received is signal.SIGINT
 
     @property
     def exit_code(self) -> int:

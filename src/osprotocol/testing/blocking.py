@@ -23,7 +23,7 @@ from osprotocol._blocking.call import Call
 from osprotocol._blocking.client import BlockingClient
 from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
 from osprotocol._client.current import connected
-from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.debugger import Stopwatch
 from osprotocol._runtime import django_connections
 from osprotocol.client import Client
 from osprotocol.engine import callback_starters
@@ -48,11 +48,11 @@ class _RestingClock(VirtualClock):
     turns: Turns | None = None
 
     async def settle(self) -> None:
-        until = monotonic_s() + PATIENCE_S
+        stopwatch = Stopwatch()
         with self.hold():
             await super().settle()
             while not self._is_quiet or not (self.turns is None or self.turns.is_idle):
-                if monotonic_s() > until:
+                if stopwatch.read() > PATIENCE_S:
                     raise AssertionError(
                         f"a step is still running after {PATIENCE_S:g} s, and each call of this test client waits for "
                         "the running steps; to control a run during a step, use 'async with testing.connect()'"

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 from osprotocol._client.attend import open_requests
 from osprotocol._client.engine_access import engine_of
-from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.debugger import Stopwatch
 from osprotocol.errors import OSProtocolError
 from osprotocol.execution import Execution
 from osprotocol.testing.people import People
@@ -26,6 +26,7 @@ class Awaited:
 
     def __init__(self, people: People) -> None:
         self._people = people
+        self._stopwatch = Stopwatch()
         self._waits: dict[asyncio.Future[None], Execution[Any]] = {}
         self._since: dict[tuple[str, int], float] = {}
 
@@ -48,7 +49,7 @@ class Awaited:
     ) -> None:
         if execution.status != "awaiting":
             return
-        engine, now = engine_of(execution), monotonic_s()
+        engine, now = engine_of(execution), self._stopwatch.read()
         for request in await open_requests(engine, await engine.get(execution.id)):
             if request.kind != "attention" or request.id in self._people._answering:
                 continue

@@ -77,8 +77,8 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
 def _problem(blocked_s: int | None, abandoned: int) -> str | None:
     if blocked_s is not None:
         return (
-            f"has not responded for {blocked_s} s: its event loop is blocked, or its process is frozen; "
-            f"its log names a step that blocks. Restart it, or take its runs away with 'osp evict'"
+            f"has not responded for {blocked_s} s: its event loop is blocked, or its process is frozen or in a "
+            f"debugger; its log names a step that blocks. Restart it, or take its runs away with 'osp evict'"
         )
     if abandoned > limits.ABANDONED_THREADS:
         return (

@@ -8,9 +8,9 @@ import threading
 import traceback
 from typing import Any
 
-from osprotocol._client.current import callback_by_thread
+from osprotocol._client.current import CallbackCall, callback_by_thread
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._foundation import limits
+from osprotocol._foundation import debugger, limits
 from osprotocol._foundation.clock import monotonic_s
 
 _log = logging.getLogger("osprotocol")
@@ -23,8 +23,10 @@ class Watchdog:
         self._worker = worker
         self._stop = threading.Event()
         self._reported_since = 0.0
+        self._debugged_until_s = 0.0
         self._loop_thread = threading.get_ident()
         self._thread = threading.Thread(target=self._watch, name="osprotocol-watchdog", daemon=True)
+        debugger.keep_running(self._thread)
         self._thread.start()
 
     def _watch(self) -> None:
@@ -34,17 +36,27 @@ class Watchdog:
                 self._check(limit_s)
 
     def _check(self, limit_s: float) -> None:
-        call = callback_by_thread.get(self._loop_thread)
-        if call is not None:
-            if call.since_s != self._reported_since and monotonic_s() - call.since_s >= limit_s:
-                self._reported_since = call.since_s
-                name = getattr(call.function, "__qualname__", type(call.function).__name__)
-                message = (
-                    f"callback {call.option} ({name}) has blocked the event loop for over {limit_s:g} s at "
-                    f"{self._where()}; move the blocking code to a task, and start that with delay()"
-                )
-                _log.warning("run %s: %s", call.run_id, message, extra={"run_id": call.run_id})
+        if debugger.is_stopped():
+            self._debugged_until_s = monotonic_s() + limit_s  # the stop may last until just before the next check
+        if monotonic_s() - self._debugged_until_s < limit_s:
             return
+        call = callback_by_thread.get(self._loop_thread)
+        if call is None:
+            self._check_branch(limit_s)
+        else:
+            self._check_callback(call, limit_s)
+
+    def _check_callback(self, call: CallbackCall, limit_s: float) -> None:
+        if call.since_s != self._reported_since and monotonic_s() - call.since_s >= limit_s:
+            self._reported_since = call.since_s
+            name = getattr(call.function, "__qualname__", type(call.function).__name__)
+            message = (
+                f"callback {call.option} ({name}) has blocked the event loop for over {limit_s:g} s at "
+                f"{self._where()}; move the blocking code to a task, and start that with delay()"
+            )
+            _log.warning("run %s: %s", call.run_id, message, extra={"run_id": call.run_id})
+
+    def _check_branch(self, limit_s: float) -> None:
         stall = self._worker.stall
         branch, since = stall.branch, stall.since
         step = None if branch is None else branch.step

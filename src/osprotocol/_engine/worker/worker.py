@@ -101,6 +101,7 @@ class Worker:
         self.warm = WarmRuns(self.tasks.spawn)
         self.key: int | None = None
         self.accepts = False
+        self._is_interrupted = False
         self.queues = queues
         self.stores_schedules = False
         self.rehearsals = 0
@@ -183,6 +184,8 @@ class Worker:
             attempt.journal.load(events)
         if not self.accepts:
             attempt.gate.hold("shutdown")
+        if self._is_interrupted or "interrupt" in attempt.gate.holds:
+            attempt.gate.set_interrupted(self._is_interrupted)
         if self.claimer.pauses or "queue" in attempt.gate.holds:
             self._check_pause(attempt)
         self.attempts[state.key] = attempt
@@ -405,6 +408,14 @@ class Worker:
             load = partial(attempt.journal.read, self.store.here.load)
             attempt.gate.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
         return "queue" in attempt.gate.holds
+
+    def set_interrupted(self, is_interrupted: bool) -> None:
+        """Start no more steps, or start them again. Nothing is stored, so the hold ends with this process."""
+        self._is_interrupted = is_interrupted
+        for attempt in list(self.attempts.values()):
+            attempt.gate.set_interrupted(is_interrupted)
+            if not is_interrupted:
+                attempt.pump()
 
     def park_runs(self) -> None:
         """Start no more steps, and park each run as soon as its running steps have ended."""

@@ -13,9 +13,10 @@ from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay import Replay
 
-Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check"]
+Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt"]
 """Beside the holds of the run itself: its worker stops; its cancel is not delivered yet; a cancel spreads among the
-tasks of a `ctx.host`; its code does not fit the journal; it is only replayed, for `osp check`."""
+tasks of a `ctx.host`; its code does not fit the journal; it is only replayed, for `osp check`; `osp run` asks
+what to do after Ctrl-C."""
 _PAUSES = frozenset((*get_args(Hold), "shutdown"))
 _NONE: frozenset[Reason] = frozenset()
 QUIET_ROUNDS = 25
@@ -58,6 +59,12 @@ class Gate:
             self.hold(before, applies=False)
         if self._stored is not None:
             self.hold(self._stored)
+        if "interrupt" in self.holds:
+            self.set_interrupted(True)
+
+    def set_interrupted(self, is_interrupted: bool) -> None:
+        """Hold the run after Ctrl-C, or let it continue. The cleanup of a cancel is not held: it has a deadline."""
+        self.hold("interrupt", is_interrupted and self._claim.state.cancel != "cancelling")
 
     def let_cancel_spread(self, then: Callable[[], None] = lambda: None) -> None:
         """Let nothing start, and deliver nothing, while a cancel spreads from task to task."""

@@ -130,7 +130,12 @@ async def run(
     if detach:
         return await _detach(session, workflow, (args, kwargs), target)
     is_worker, queues = not session.is_remote, None if session.is_remote else queues
-    with Interrupts(may_ask=session.interactive) as interrupts, BackgroundLogHandler() as background_log:
+    display = Display() if quiet or session.json else (Bar() if session.interactive else Lines())
+    with (
+        Interrupts(may_ask=session.interactive) as interrupts,
+        BackgroundLogHandler() as background_log,
+        display.opened(),
+    ):
         async with session.connect(worker=is_worker, create=True, purpose="one-off", queues=queues) as client:
             execution = await client.start(workflow, *args, **kwargs)
             background_log.follow(execution.id)
@@ -142,7 +147,6 @@ async def run(
             stuck = None if quiet or session.json else execution.snapshot.stuck
             if stuck and (not is_worker or is_pause(stuck)):
                 say(f"run {execution.id} is waiting: {clean(stuck)}")
-            display = Display() if quiet or session.json else (Bar() if session.interactive else Lines())
             follower = Follower(session, client, execution, interrupts, display, target, scripted_answers, wait)
             try:
                 status = await follower.to_end()
@@ -222,7 +226,8 @@ async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:
     )
     if count:
         runs = f"{count}{'+' if in_progress.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
-        say(f"also continuing {runs} of this file until run {execution.id} ends")
+        advice = "with --key, a repeated command follows its earlier run instead"
+        say(f"also continuing {runs} of this file until run {execution.id} ends; {advice}")
 
 
 async def _print_result(session: Session, workflow: Workflow[..., Any], execution: Execution[Any]) -> None:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import sys
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext, redirect_stdout, suppress
 from textwrap import indent
-from typing import TYPE_CHECKING, Any
+from typing import IO, TYPE_CHECKING, Any
 
+from osprotocol._foundation import debugger
 from osprotocol._text.status import state_text
 from osprotocol.cli.output import clean, duration, for_terminal, on_terminal, say, so_far
 from osprotocol.protocol.events import LogLine, StepRecord
@@ -15,10 +19,16 @@ if TYPE_CHECKING:
     from rich.progress import Progress
 
 _STEPS_SHOWN = 2
+_REDRAW_S = 0.1
 
 
 class Display:
     """Shows nothing."""
+
+    @contextmanager
+    def opened(self) -> Iterator[None]:
+        """Share the terminal with the workflow's code. Enter it before any of that executes."""
+        yield
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
         """Show the run's state and its long-running steps."""
@@ -51,21 +61,63 @@ class Lines(Display):
         say(log_text(line))
 
 
+class _Output:
+    """A stream whose writes go wherever `choose` says at that moment."""
+
+    def __init__(self, stream: IO[str], choose: Callable[[], IO[str]]) -> None:
+        self._stream = stream
+        self._choose = choose
+
+    def __getattr__(self, name: str) -> Any:
+        is_writing = name in ("write", "writelines", "flush")
+        return getattr(self._choose() if is_writing else self._stream, name)
+
+
 class Bar(Display):
-    """Shows a progress bar below the log, on standard error."""
+    """Shows a progress bar below the log, on standard error, except at a debugger's prompt."""
 
     def __init__(self) -> None:
-        self._progress: Progress | None = None
-        self._task: Any = None
+        from rich.file_proxy import FileProxy
+
+        self._progress = _new_progress()
+        self._task = self._progress.add_task("", total=None, count="")
         self._is_visible = False
+        self._drawing = threading.RLock()
+        self._stdout = sys.stdout
+        self._above: Any = FileProxy(self._progress.console, sys.stdout)
+
+    @contextmanager
+    def opened(self) -> Iterator[None]:
+        """Animate the bar, and print the workflow's output above it, unless that is redirected to a file."""
+        closed = threading.Event()
+        thread = threading.Thread(target=self._animate, args=(closed,), name="osprotocol-bar", daemon=True)
+        debugger.keep_running(thread)
+        thread.start()
+        # Also while the bar is hidden: pdb keeps the stream that it finds, and writes to it before each prompt.
+        output: Any = _Output(self._stdout, self._choose_output)
+        try:
+            with redirect_stdout(output) if on_terminal() else nullcontext():
+                yield
+        finally:
+            closed.set()
+
+    def _choose_output(self) -> IO[str]:
+        if debugger.is_caller():
+            self.hide()
+        return self._above if self._is_visible else self._stdout
+
+    def _animate(self, closed: threading.Event) -> None:
+        while not closed.wait(_REDRAW_S):
+            with self._drawing, suppress(OSError):  # the terminal is gone
+                if debugger.is_stopped():
+                    self.hide()
+                elif self._is_visible:
+                    self._progress.refresh()
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
         """Redraw the bar, unless the run has ended."""
         if run.status.is_final:
             return
-        if self._progress is None:
-            self._progress = _new_progress()
-            self._task = self._progress.add_task("", total=None, count="")
         total = run.progress.total or None
         self._progress.update(
             self._task,
@@ -74,13 +126,14 @@ class Bar(Display):
             completed=min(run.progress.current, total) if total else 0,
             count=count_text(run.progress),
         )
-        if not self._is_visible:
-            self._progress.start()
-            self._is_visible = True
+        with self._drawing:
+            if not self._is_visible and not debugger.is_stopped():
+                self._progress.start()
+                self._is_visible = True
 
     def log(self, line: LogLine) -> None:
         """Write the log line above the bar."""
-        if self._progress is None or not self._is_visible:
+        if not self._is_visible:
             say(log_text(line))
         else:
             from rich.text import Text
@@ -89,9 +142,11 @@ class Bar(Display):
 
     def hide(self) -> None:
         """Remove the bar and restore the cursor."""
-        if self._progress is not None and self._is_visible:
-            self._progress.stop()
-            self._is_visible = False
+        with self._drawing:
+            if self._is_visible:
+                self._is_visible = False
+                self._above.flush()
+                self._progress.stop()
 
 
 def _new_progress() -> Progress:
@@ -106,8 +161,8 @@ def _new_progress() -> Progress:
         TimeElapsedColumn(),
         console=Console(stderr=True),
         transient=True,
-        # The workflow's output appears above the bar, unless it is redirected to a file.
-        redirect_stdout=on_terminal(),
+        auto_refresh=False,
+        redirect_stdout=False,
         redirect_stderr=True,
     )
 

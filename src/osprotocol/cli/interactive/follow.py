@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import shlex
-import signal
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NoReturn
 
+from osprotocol._client.engine_access import engine_of
+from osprotocol._foundation import debugger
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
@@ -29,6 +30,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 
 _REFRESH_INTERVAL_S = 0.2
+_LOOKUP_S = 2.0
 
 
 class DetachedError(Exception):
@@ -74,6 +76,8 @@ class Follower:
         Raises:
             DetachedError: the command left the run unfinished.
         """
+        self.interrupts.on_question = lambda: self._hold_steps(True)
+        stopped = asyncio.create_task(self.interrupts.must_stop.wait())
         listening = asyncio.create_task(self._listen())
         showing = asyncio.create_task(self._refresh_loop())
         interrupted = asyncio.create_task(self.interrupts.came.wait())
@@ -82,9 +86,11 @@ class Follower:
             await asyncio.wait((attending, showing, interrupted), return_when=asyncio.FIRST_COMPLETED)
             if interrupted.done() and not attending.done():
                 await cancel_all(attending)
-                await self._handle_interrupt()
+                await self._handle_interrupt(stopped)
                 attending = asyncio.create_task(self.execution.attend(self._handle_request))
-                await asyncio.wait((attending, showing), return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait((attending, showing, stopped), return_when=asyncio.FIRST_COMPLETED)
+                if stopped.done() and not attending.done():
+                    self._leave()
             if showing.done():
                 showing.result()
             status = await attending
@@ -92,7 +98,7 @@ class Follower:
             return status
         finally:
             self.display.hide()
-            await cancel_all(listening, showing, interrupted, attending)
+            await cancel_all(listening, showing, interrupted, stopped, attending)
 
     # ------------------------------------------------------------------ display
 
@@ -101,6 +107,8 @@ class Follower:
         with suppress(OSProtocolError):
             async for event in self.execution.events(after=self.execution.snapshot.event):
                 self._track_running_steps(event)
+                if self.interrupts.is_asking and self.execution.cancelling:
+                    self._hold_steps(False)  # somebody else has cancelled it, and its cleanup may start child runs
                 self._wakeup.set()
 
     def _track_running_steps(self, event: Event) -> None:
@@ -121,6 +129,9 @@ class Follower:
             DetachedError: the run waits for an answer from elsewhere, and `wait` is false.
         """
         while True:
+            if debugger.is_stopped():  # the terminal is the debugger's
+                await asyncio.sleep(_REFRESH_INTERVAL_S)
+                continue
             await self._refresh()
             await self._print_awaited_messages()
             open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
@@ -234,16 +245,17 @@ class Follower:
 
     # ------------------------------------------------------------------- Ctrl-C
 
-    async def _handle_interrupt(self) -> None:
+    async def _handle_interrupt(self, stopped: asyncio.Task[Any]) -> None:
         """Cancel the run or leave it, as the user chooses. If there is no user to prompt, leave it.
 
         Raises:
             DetachedError: the command left the run unfinished.
         """
-        if self.interrupts.received is signal.SIGINT and self.session.interactive:
+        if self.interrupts.is_asking:
+            self._hold_steps(True)  # in case Ctrl-C came before the run had started
             ended = asyncio.create_task(self.execution.wait())
             asking = asyncio.create_task(self._ask_whether_to_cancel())
-            await asyncio.wait((asking, ended), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((asking, ended, stopped), return_when=asyncio.FIRST_COMPLETED)
             has_ended, should_cancel = ended.done(), asking.done() and asking.result()
             await cancel_all(asking, ended)
             if has_ended:
@@ -251,15 +263,40 @@ class Follower:
             if should_cancel:
                 await self._cancel()
                 return
-        self.display.hide()
-        say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
+        self._leave()
+
+    def _leave(self) -> NoReturn:
+        with suppress(OSError):  # the terminal is gone
+            self.display.hide()
+            say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
         raise DetachedError(self.interrupts.exit_code)
 
+    def _hold_steps(self, is_held: bool) -> None:
+        """Hold the worker of this process. A stored pause would reach other workers, but outlast a kill."""
+        if not self.session.is_remote:
+            engine: Any = engine_of(self.client)
+            engine.worker.set_interrupted(is_held)
+
+    async def _hold_text(self) -> str:
+        """Return what happens to the run while the question is open."""
+        if self.session.is_remote:
+            return "The run continues on the server until you answer."
+        with suppress(OSProtocolError, TimeoutError):  # the question must not depend on the database
+            async with asyncio.timeout(_LOOKUP_S):
+                living = [worker for worker in await self.client.workers() if worker.status == "alive"]
+            if len(living) == 1:
+                return "No new step starts until you answer."
+        return "No new step starts in this process until you answer; other workers continue."
+
     async def _ask_whether_to_cancel(self) -> bool:
+        hold = await self._hold_text()
+        question = f"\n{hold}\nCancel run {self.execution.id}, or leave it to continue later?"
         async with self._screen_lock:
-            self.display.hide()
-            question = f"\nCancel run {self.execution.id}, or leave it to continue later?"
-            line = await self._terminal.ask(f"{question} (c/l, Ctrl-C to stop immediately) ", fresh=True)
+            try:
+                self.display.hide()
+                line = await self._terminal.ask(f"{question} (c/l, Ctrl-C to stop immediately) ", fresh=True)
+            except OSError:  # the terminal is gone
+                return False
             return (line or "").strip().lower() in ("c", "cancel")
 
     async def _cancel(self) -> None:
@@ -268,3 +305,4 @@ class Follower:
             await self.execution.cancel("cancelled with Ctrl-C")
         except OSProtocolError as error:
             say(clean(error))  # vetoed, or already ended: keep following; a second Ctrl-C still exits
+        self._hold_steps(False)

@@ -1,0 +1,72 @@
+"""A stop in a debugger is no hang, and a debugger that lets the program run hides none."""
+
+import io
+import pdb
+import sys
+import threading
+from collections.abc import Callable
+
+import pytest
+
+from osprotocol import Context, testing, workflow
+from osprotocol._foundation import debugger, limits
+from osprotocol.testing import blocking as fixture
+
+
+def at_prompt(think: Callable[[], object]) -> None:
+    """Call a function while pdb waits for a command. This sets no trace function, which would replace coverage's."""
+
+    class Prompt(pdb.Pdb):
+        def cmdloop(self, intro: object = None) -> None:
+            think()
+
+    prompt = Prompt(stdout=io.StringIO(), nosigint=True, readrc=False)
+    prompt.reset()
+    prompt.interaction(sys._getframe(), None)
+
+
+def test_only_an_open_prompt_is_a_stop() -> None:
+    seen = [debugger.is_stopped()]
+    at_prompt(lambda: seen.append(debugger.is_stopped()))
+    assert [*seen, debugger.is_stopped()] == [False, True, False]
+
+
+def test_a_stopwatch_omits_a_stop_that_another_caller_saw(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(debugger, "_seen_at_s", -1.0)
+    now = [0.0]
+    monkeypatch.setattr(debugger, "monotonic_s", lambda: now[0])
+    stopwatch = debugger.Stopwatch()
+    at_prompt(debugger.is_stopped)
+    now[0] = 100.0
+    assert stopwatch.read() == 0
+    now[0] = 170.0
+    assert stopwatch.read() == 70
+
+
+def in_thread() -> None:
+    at_prompt(lambda: threading.Event().wait(2.5))
+
+
+async def on_loop() -> None:
+    in_thread()
+
+
+@workflow
+async def debugger_stops(ctx: Context, where: str) -> None:
+    if where == "workflow":
+        in_thread()
+    else:
+        await ctx.step(globals()[where])
+    await ctx.step(str)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("where", ["workflow", "on_loop", "in_thread"])
+def test_the_fixture_waits_and_nothing_is_blamed(
+    where: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(fixture, "PATIENCE_S", 2.0)
+    monkeypatch.setattr(limits, "BLOCKED_LOOP_MS", 700)
+    with testing.blocking() as osp:
+        assert osp.start(debugger_stops, where).status == "completed"
+    assert "blocked" not in caplog.text
