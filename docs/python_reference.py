@@ -38,6 +38,11 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
         ("RunOptions", "Retry", "RetryLater", "Timeout", "Cancel", "Limit", "Budget", "ApprovalConfig"),
     ),
     (
+        "Options as dicts",
+        osprotocol,
+        ("RunOptionsDict", "RetryDict", "TimeoutDict", "CancelDict", "ApprovalConfigDict"),
+    ),
+    (
         "Status, steps, logs and events",
         osprotocol,
         ("RunStatus", "RunSnapshot", "ExecutionProgress", "Waiting", "StepRecord", "LogLine", "Part", "Event", "Page"),

@@ -7,7 +7,7 @@ It answers its own requests, so it needs no terminal. docs/protocol.md maps ever
 
 import asyncio
 
-from osprotocol import Context, Execution, Request, Retry, Run, RunOptions, RunStatus, Timeout, connect, step, workflow
+from osprotocol import Context, Execution, Request, Run, RunStatus, connect, step, workflow
 from osprotocol.errors import RunCancelledError
 
 
@@ -35,11 +35,11 @@ async def daily_report(ctx: Context) -> None:
 async def usage_example() -> None:
     # Create and start a run
     run: Run[str] = report.with_options(
-        RunOptions[str](
-            timeout=Timeout(ms=30000),
-            retry=Retry(attempts=3, delay_ms=1000),
-            on_status_change=lambda status: print("Status:", status),
-        )
+        {
+            "timeout": {"ms": 30000},
+            "retry": {"attempts": 3, "delayMs": 1000},
+            "onStatusChange": lambda status: print("Status:", status),
+        }
     ).create_run()
 
     execution = await run.start()

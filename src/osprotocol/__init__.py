@@ -12,13 +12,13 @@ from osprotocol.codec import StepCodec
 from osprotocol.connect import connect, run
 from osprotocol.context import Call, Context, CurrentStep, current_context, current_step
 from osprotocol.errors import OSProtocolError, TerminalError
-from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.protocol.budget import Budget
-from osprotocol.protocol.cancel import Cancel
+from osprotocol.protocol.cancel import Cancel, CancelDict
 from osprotocol.protocol.limit import Limit
-from osprotocol.protocol.retry import Retry, RetryLater
-from osprotocol.protocol.run import RunOptions, RunStatus
-from osprotocol.protocol.timeout import Timeout
+from osprotocol.protocol.retry import Retry, RetryDict, RetryLater
+from osprotocol.protocol.run import RunOptions, RunOptionsDict, RunStatus
+from osprotocol.protocol.timeout import Timeout, TimeoutDict
 from osprotocol.task import Task, task
 from osprotocol.workflow import Step, Workflow, step, workflow
 
@@ -36,11 +36,13 @@ if TYPE_CHECKING:
 __all__ = [
     "Approval",
     "ApprovalConfig",
+    "ApprovalConfigDict",
     "BlockingClient",
     "BlockingExecution",
     "Budget",
     "Call",
     "Cancel",
+    "CancelDict",
     "Client",
     "Context",
     "CurrentStep",
@@ -58,9 +60,11 @@ __all__ = [
     "Request",
     "Response",
     "Retry",
+    "RetryDict",
     "RetryLater",
     "Run",
     "RunOptions",
+    "RunOptionsDict",
     "RunSnapshot",
     "RunStatus",
     "Step",
@@ -69,6 +73,7 @@ __all__ = [
     "Task",
     "TerminalError",
     "Timeout",
+    "TimeoutDict",
     "Waiting",
     "Workflow",
     "__version__",

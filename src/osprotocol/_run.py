@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from copy import copy
+from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _compat
@@ -24,6 +25,9 @@ R_co = TypeVar("R_co", covariant=True)
 
 def check_workflow(given: object) -> None:
     """Reject what cannot be started, such as a step."""
+    if isinstance(given, partial):
+        problem = "cannot be a partial outside a workflow; pass all arguments to each start"
+        raise InvalidOptionError("workflow", problem)
     if not isinstance(given, Workflow):
         advice = "to start a step by itself, decorate it with @task"
         raise InvalidOptionError("workflow", f"must be a function with @workflow or @task, not {given!r:.80}; {advice}")

@@ -27,7 +27,7 @@ from osprotocol._foundation.clock import keep_ticking
 from osprotocol._foundation.frozen_time import real_bound
 from osprotocol._foundation.ids import typed_id
 from osprotocol._lifecycle import commands as c
-from osprotocol._run import Run
+from osprotocol._run import Run, check_workflow
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
 from osprotocol.engine import Engine, Filter, RequestFilter, whole_events
@@ -119,7 +119,8 @@ class Client:
     @_compat.also_accepts(_compat.first_by_name)
     def create_run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Run[R]:
         """Like `Workflow.create_run`, for a run that starts on this client."""
-        return Run(workflow, args, kwargs, self._engine)
+        check_workflow(workflow)
+        return workflow.create_run(*args, **kwargs)._copy_for(self._engine)
 
     async def start(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Execution[R]:
         """Like `Workflow.start`, on this client."""
@@ -517,12 +518,15 @@ class Client:
 
 def create_runs(workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[Run[Any]]:
     """Return the runs of `Client.start_many`, with checked inputs."""
+    if not hasattr(workflow, "create_run"):
+        check_workflow(workflow)
     runs: list[Run[Any]] = []
     for number, one in enumerate(inputs):
         if number == limits.MANY_STARTS:
             raise LimitExceededError("inputs of start_many", number + 1, "MANY_STARTS", limits.MANY_STARTS)
         try:
-            runs.append(workflow.create_run(one))
+            # An input is data, which `Workflow.create_run` might take for options.
+            runs.append(Run(workflow, (one,), {}) if isinstance(workflow, Workflow) else workflow.create_run(one))
         except InvalidValueError as error:
             raise InvalidValueError(f"input {number} of start_many", error.problems) from None
     return in_key_order(runs, inputs)

@@ -24,6 +24,7 @@ from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.platform import check_embedded, is_windows
 from osprotocol._foundation.urls import is_postgres, is_server, path_of, text_of
+from osprotocol._run import Run
 from osprotocol.errors import BlockingCallError, InvalidOptionError
 from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow, known_queues, running
@@ -316,7 +317,7 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     """
     hooks.import_deferred()  # before the event loop, in which Django rejects the ORM
     client = connect_hooked(purpose="one-off", **_compat.pop_connect_settings(workflow, args, kwargs))
-    created = workflow.create_run(*args, **kwargs)
+    created = Run(workflow, args, kwargs)
 
     async def main() -> R:
         async with client:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Pr
 from osprotocol._definition import transactions
 from osprotocol._lifecycle.labels import visible
 from osprotocol.errors import InvalidOptionError, NoClientError
-from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
 
 if TYPE_CHECKING:
@@ -298,7 +298,7 @@ class Context(ABC):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
     ) -> Approval: ...
     @overload
     async def wait_for_approval(
@@ -315,7 +315,7 @@ class Context(ABC):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
     ) -> Approval[T]: ...
     @abstractmethod
     async def wait_for_approval(
@@ -332,7 +332,7 @@ class Context(ABC):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
     ) -> Approval:
         """Request an approval and wait for the decision. A waiting run needs no process.
 
@@ -353,7 +353,7 @@ class Context(ABC):
             escalate: seconds, or a timedelta, after which the people in `escalate_to` may vote as well.
             escalate_to: names of the people or groups to escalate to.
             timeout: seconds, or a timedelta, until the request expires. Default: never.
-            config: all of these options and more. The other arguments override it.
+            config: all of these options and more, as an object or a dict. The other arguments override it.
 
         Survives a crash: the request, its votes, deadline and decision.
 

@@ -46,7 +46,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._options import span_ms
 from osprotocol.protocol._stream import StreamItem
-from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.request import Approval, Request
@@ -612,7 +612,7 @@ class Execution(Generic[R_co]):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
         on_reject: Literal["cancel", "continue"] = "cancel",
     ) -> Approval: ...
     @overload
@@ -630,7 +630,7 @@ class Execution(Generic[R_co]):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
         on_reject: Literal["cancel", "continue"] = "cancel",
     ) -> Approval[T]: ...
     @_compat.also_accepts(_compat.approval_gate)
@@ -648,7 +648,7 @@ class Execution(Generic[R_co]):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
         on_reject: Literal["cancel", "continue"] = "cancel",
     ) -> Approval:
         """Add a gate to the run: it stops before its next step until people approve. Returns the decision.
@@ -667,7 +667,7 @@ class Execution(Generic[R_co]):
             escalate: as in `Context.wait_for_approval`.
             escalate_to: as in `Context.wait_for_approval`.
             timeout: seconds, or a timedelta, until the request expires. Default: never.
-            config: all of these options and more. The other arguments override it.
+            config: all of these options and more, as an object or a dict. The other arguments override it.
             on_reject: ``cancel`` the run after a rejection or expiry, or ``continue``.
 
         Survives a crash: the request, its votes and the decision.

@@ -23,11 +23,11 @@ if TYPE_CHECKING:
     from osprotocol._values.serialization.codec import Codec
     from osprotocol.codec import StepCodec
     from osprotocol.protocol.budget import Budget
-    from osprotocol.protocol.cancel import Cancel
+    from osprotocol.protocol.cancel import Cancel, CancelDict
     from osprotocol.protocol.limit import Limit
-    from osprotocol.protocol.retry import Retry
-    from osprotocol.protocol.run import RunOptions, RunStatus
-    from osprotocol.protocol.timeout import Timeout
+    from osprotocol.protocol.retry import Retry, RetryDict
+    from osprotocol.protocol.run import RunOptions, RunOptionsDict, RunStatus
+    from osprotocol.protocol.timeout import Timeout, TimeoutDict
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -140,8 +140,8 @@ def task(function: Callable[P, R], /) -> Task[P, R, R]: ...
 def task(
     *,
     name: str | None = None,
-    retry: Retry | int | None = None,
-    timeout: Timeout | timedelta | float | None = None,
+    retry: Retry | RetryDict | int | None = None,
+    timeout: Timeout | TimeoutDict | timedelta | float | None = None,
     raises: tuple[type[Exception], ...] = (),
     at_most_once: bool = False,
     codec: StepCodec[Any] | None = None,
@@ -157,8 +157,8 @@ def task(
     version: str | None = None,
     title: str | None = None,
     strict: bool = False,
-    options: RunOptions | None = None,
-    cancel: Cancel | None = None,
+    options: RunOptions | RunOptionsDict | None = None,
+    cancel: Cancel | CancelDict | None = None,
     labels: Mapping[str, str] | None = None,
     limit: Limit | None = None,
     head_start: timedelta | float | None = None,

@@ -6,7 +6,6 @@ import functools
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from contextlib import suppress
 from contextvars import ContextVar
 from copy import copy
 from dataclasses import dataclass, replace
@@ -18,8 +17,6 @@ from typing import (
     ClassVar,
     Concatenate,
     Generic,
-    Never,
-    NoReturn,
     ParamSpec,
     Protocol,
     Self,
@@ -33,12 +30,20 @@ from osprotocol import _compat
 from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import editions_of, key_code_of
-from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
+from osprotocol._definition.options import (
+    StepOptions,
+    added_options,
+    declared_rule,
+    run_options,
+    step_options,
+    workflow_settings,
+)
 from osprotocol._definition.parameter_names import ParameterNames
 from osprotocol._definition.queues import queue_name
+from osprotocol._definition.signatures import own_codec, result_codec, step_result_codec, title_template
 from osprotocol._foundation.ids import check_name
 from osprotocol._foundation.packages import note_application
-from osprotocol._values.inspection.annotations import Annotations, deferred, parameters_of
+from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.errors import (
     DirectCallError,
     DuplicateWorkflowError,
@@ -48,9 +53,9 @@ from osprotocol.errors import (
     WorkflowDefinitionError,
 )
 from osprotocol.protocol._options import span_ms
-from osprotocol.protocol.retry import Retry
-from osprotocol.protocol.run import Connection, RunOptions, no_options, refuse_connection
-from osprotocol.protocol.timeout import Timeout
+from osprotocol.protocol.retry import Retry, RetryDict
+from osprotocol.protocol.run import Connection, RunOptions, RunOptionsDict, no_options, refuse_connection
+from osprotocol.protocol.timeout import Timeout, TimeoutDict
 
 if TYPE_CHECKING:
     from uuid import UUID
@@ -63,7 +68,7 @@ if TYPE_CHECKING:
     from osprotocol.context import Context, CurrentStep
     from osprotocol.execution import Execution
     from osprotocol.protocol.budget import Budget
-    from osprotocol.protocol.cancel import Cancel
+    from osprotocol.protocol.cancel import Cancel, CancelDict
     from osprotocol.protocol.events import WorkflowInfo
     from osprotocol.protocol.limit import Limit
     from osprotocol.protocol.run import RunStatus
@@ -93,8 +98,8 @@ class Step(Protocol[P, R_co]):
         *,
         name: str | None = None,
         title: str | None = None,
-        retry: Retry | int | None = None,
-        timeout: Timeout | timedelta | float | None = None,
+        retry: Retry | RetryDict | int | None = None,
+        timeout: Timeout | TimeoutDict | timedelta | float | None = None,
         raises: tuple[type[Exception], ...] | None = None,
         at_most_once: bool | None = None,
         codec: StepCodec[Any] | None = None,
@@ -176,8 +181,8 @@ def step(
     *,
     name: str | None = None,
     title: str | None = None,
-    retry: Retry | int | None = None,
-    timeout: Timeout | timedelta | float | None = None,
+    retry: Retry | RetryDict | int | None = None,
+    timeout: Timeout | TimeoutDict | timedelta | float | None = None,
     raises: tuple[type[Exception], ...] = (),
     at_most_once: bool = False,
     codec: StepCodec[Any] | None = None,
@@ -291,47 +296,10 @@ def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
 def define_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> StepDefinition:
     """The definition of a function as a step with these options."""
     annotations, what = Annotations(function), f"result of step {options.name!r}"
-    result = _result(annotations, what, is_task_kept) if options.codec is None else _own_codec(options.codec, what)
-    title = None if options.title is None else _title("step.title", options.title, function, annotations)
+    codec = options.codec
+    result = step_result_codec(annotations, what, is_task_kept) if codec is None else own_codec(codec, what)
+    title = None if options.title is None else title_template("step.title", options.title, function, annotations)
     return StepDefinition(function, options, is_async(function), result, title=title, is_task_kept=is_task_kept)
-
-
-def _result(annotations: Annotations, what: str, is_task_kept: bool | None) -> Codec[Any]:
-    found, make = annotations.resolvable("return"), functools.partial(_codec, is_task_kept=is_task_kept)
-    return make(found["return"], what) if found else deferred(lambda: make(annotations.resolve("return", what), what))
-
-
-def _title(option: str, text: str, function: Callable[..., Any], annotations: Annotations, first: int = 0) -> Title:
-    """The template that a decorator was given; `first` is the first parameter that it may name."""
-    from osprotocol._text.titles import Title
-
-    parameters = parameters_of(function)[first:]
-    types = annotations.resolvable(*(one.name for one in parameters))
-    title = Title(option, text, parameters, types)
-    missing = [one.name for one in parameters if one.name in title.names - types.keys()]
-
-    def with_all_types() -> Title:  # they say what is secret
-        for name in missing:
-            with suppress(WorkflowDefinitionError):  # then it is as a parameter without an annotation
-                types[name] = annotations.resolve(name, name)
-        return Title(option, text, parameters, types)
-
-    return deferred(with_all_types) if missing else title
-
-
-def _codec(annotation: Any, what: str, is_task_kept: bool | None = None) -> Codec[Any]:
-    from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
-    from osprotocol._values.serialization.task_result import TaskResult
-
-    # A workflow that only ends chapters never returns, and so says.
-    annotation = None if annotation in (NoReturn, Never) else annotation
-    return Codec(annotation, what) if is_task_kept is None else TaskResult(annotation, what, is_kept=is_task_kept)
-
-
-def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
-    from osprotocol._values.serialization.codec import OwnCodec
-
-    return OwnCodec(codec, what)
 
 
 def step_definition(function: Callable[..., Any]) -> StepDefinition:
@@ -420,7 +388,9 @@ class Workflow(Generic[P, R]):
         functools.update_wrapper(self, function)
         self._check(function)
         first = self._first_argument
-        self._title = None if title is None else _title("workflow.title", title, function, self._annotations, first)
+        self._title = (
+            None if title is None else title_template("workflow.title", title, function, self._annotations, first)
+        )
         self.queue = queue_name(self.options.queue if queue is None else queue)
         self._keep_ms = span_ms(keep, f"{self.name}.keep")
         if type(keep_stream) is not bool:
@@ -469,7 +439,7 @@ class Workflow(Generic[P, R]):
 
     def _make_output(self) -> Codec[Any]:
         what = f"result of workflow {self.name!r}"
-        return _codec(self._annotations.resolve("return", what), what)
+        return result_codec(self._annotations.resolve("return", what), what)
 
     @functools.cached_property
     def _input_code(self) -> str:
@@ -498,10 +468,15 @@ class Workflow(Generic[P, R]):
         """Create a run without starting it. Start it with ``await run.start()``.
 
         The arguments are those of the workflow. For options, write ``workflow.with_options(options).create_run(...)``.
+        A workflow without parameters takes its options here too, as a dict or as `RunOptions`.
 
         Raises:
             InvalidValueError: the arguments do not fit the parameters of the workflow.
         """
+        is_options = len(args) == 1 and isinstance(args[0], dict | RunOptions)
+        if is_options and not self.parameters._names:
+            options = added_options("create_run", self.run_options, cast(Any, args[0]))
+            return self.make_run(self.with_options(options), (), kwargs)
         return self.make_run(self, args, kwargs)
 
     async def start(self, /, *args: P.args, **kwargs: P.kwargs) -> Execution[R]:
@@ -518,16 +493,16 @@ class Workflow(Generic[P, R]):
 
     def with_options(
         self,
-        options: RunOptions[R] | None = None,
+        options: RunOptions[R] | RunOptionsDict[R] | None = None,
         /,
         *,
         key: str | UUID | None = None,
         start_at: datetime | timedelta | float | None = None,
         expires: datetime | timedelta | float | None = None,
         queue: str | None = None,
-        timeout: Timeout | timedelta | float | None = None,
-        retry: Retry | int | None = None,
-        cancel: Cancel | None = None,
+        timeout: Timeout | TimeoutDict | timedelta | float | None = None,
+        retry: Retry | RetryDict | int | None = None,
+        cancel: Cancel | CancelDict | None = None,
         labels: Mapping[str, str] | None = None,
         limit: Limit | None = None,
         head_start: timedelta | float | None = None,
@@ -541,7 +516,7 @@ class Workflow(Generic[P, R]):
         """Return a copy of the workflow with different options for its runs. Options that you omit do not change.
 
         Args:
-            options: all options as one object. The other arguments override it.
+            options: all options as one object or dict. The other arguments override it.
             key: the idempotency key. Starting again with the same key and arguments returns the same run; with
                 different arguments, it raises `IdempotencyConflictError`.
             start_at: when the run starts: a datetime with a time zone, or seconds or a timedelta from now.
@@ -574,7 +549,7 @@ class Workflow(Generic[P, R]):
         given |= {"on_complete": on_complete, "on_failed": on_failed, "expires": expires, "queue": queue}
         self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
-        changed.run_options = run_options("with_options", options or self.run_options, given)
+        changed.run_options = run_options("with_options", options, given, self.run_options)
         return changed
 
     def _key_of(self, limit: Limit, data: bytes) -> str | None:
@@ -619,10 +594,10 @@ def workflow(
     keep_stream: bool = False,
     schedule: str | timedelta | None = None,
     zone: str | tzinfo | None = None,
-    options: RunOptions | None = None,
-    timeout: Timeout | timedelta | float | None = None,
-    retry: Retry | int | None = None,
-    cancel: Cancel | None = None,
+    options: RunOptions | RunOptionsDict | None = None,
+    timeout: Timeout | TimeoutDict | timedelta | float | None = None,
+    retry: Retry | RetryDict | int | None = None,
+    cancel: Cancel | CancelDict | None = None,
     labels: Mapping[str, str] | None = None,
     limit: Limit | None = None,
     head_start: timedelta | float | None = None,

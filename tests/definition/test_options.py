@@ -34,7 +34,7 @@ def charge() -> None: ...
         (lambda: loose_step(raises=ValueError), r"must be a tuple of exception types, such as \(ValueError,\)"),
         (lambda: loose_step(at_most_once="yes"), "must be True or False"),
         (lambda: loose_workflow(retries=3), "workflow.retries: .* did you mean 'retry'?"),
-        (lambda: loose_workflow(options={"retry": 3}), "workflow.options: must be RunOptions"),
+        (lambda: loose_workflow(options=[3]), "workflow.options: must be RunOptions"),
     ],
 )
 def test_a_wrong_option_is_refused_where_it_is_written(write: Callable[[], object], problem: str) -> None:

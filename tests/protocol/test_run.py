@@ -4,7 +4,8 @@ import pickle
 
 import pytest
 
-from osprotocol import Context, RunOptions, Timeout, step, task, testing, workflow
+import osprotocol
+from osprotocol import Context, RunOptions, Timeout, task, testing, workflow
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 
 
@@ -31,8 +32,8 @@ def test_options_with_an_output_type_equal_those_without():
 @pytest.mark.parametrize(
     "create",
     [
-        lambda: plain.create_run(RunOptions()),
-        lambda: plain.create_run({"timeout": {"ms": 30000}, "onStatusChange": print}),
+        lambda: osprotocol.run(plain, RunOptions()),
+        lambda: osprotocol.run(plain, {"timeout": {"ms": 30000}, "onStatusChange": print}),
         lambda: plain.create_run(timeout=30),
         lambda: fetch.create_run(RunOptions()),
         lambda: fetch.create_run("url", 1, RunOptions()),
@@ -54,41 +55,14 @@ def test_another_wrong_argument_gets_no_advice_about_options(arguments):
     assert "with_options" not in str(caught.value)
 
 
-TAKERS = {
-    "RunOptions": RunOptions,
-    "with_options": plain.with_options,
-    "workflow": workflow,
-    "task": task,
-    "step": step,
-}
-DICTS = {
-    "timeout": ({"ms": 30000}, "Timeout(ms=30000)"),
-    "retry": ({"attempts": 3, "delayMs": 1000, "onRetry": print}, "Retry(attempts=3, delay_ms=1000, on_retry=...)"),
-    "cancel": ({"reason": "late", "graceful_timeout_ms": 5}, "Cancel(reason='late', graceful_timeout_ms=5)"),
-}
-
-
-@pytest.mark.parametrize(
-    ("taker", "option"),
-    [(taker, option) for taker in TAKERS for option in DICTS if (taker, option) != ("step", "cancel")],
-)
-def test_the_error_for_a_dict_shows_the_call_to_write(taker, option):
-    given, call = DICTS[option]
-    with pytest.raises(InvalidOptionError) as caught:
-        TAKERS[taker](**{option: given})
-    assert str(caught.value).endswith(f".{option}: cannot be a dict; write {call}")
+def test_the_error_for_a_limit_as_a_dict_shows_the_call_to_write():
+    with pytest.raises(InvalidOptionError, match=r"cannot be a dict; write Limit\(runs=1, when_full='reject'\)"):
+        plain.with_options({"limit": {"runs": 1, "whenFull": "reject"}})
 
 
 def test_the_error_for_all_options_in_one_dict_shows_the_call_to_write():
     with pytest.raises(InvalidOptionError, match=r"write RunOptions\(timeout=\.\.\., on_failed=\.\.\.\)"):
         RunOptions({"timeout": {"ms": 30000}, "onFailed": print})
-
-
-async def test_the_error_for_an_approval_config_as_a_dict_shows_the_call_to_write():
-    async with testing.connect():
-        execution = await fetch.start("url")
-        with pytest.raises(InvalidOptionError, match=r"write ApprovalConfig\(timeout_ms=5\)"):
-            await execution.wait_for_approval(config={"timeoutMs": 5})
 
 
 async def test_the_repr_of_a_run_has_its_workflow_id_and_status():

@@ -12,6 +12,7 @@ from osprotocol import (
     Retry,
     Run,
     RunOptions,
+    RunOptionsDict,
     RunSnapshot,
     RunStatus,
     Workflow,
@@ -66,6 +67,20 @@ def options_know_the_output(untyped: RunOptions) -> None:
     publish.with_options(untyped)
     publish.with_options(RunOptions[object](on_complete=print))
     tick.with_options(options)  # type: ignore[arg-type]
+
+
+def options_as_dicts() -> None:
+    chosen = publish.with_options(
+        {"timeout": {"ms": 30000}, "retry": {"attempts": 3, "delayMs": 1000}, "onStatusChange": print}
+    )
+    assert_type(chosen.create_run("x"), Run[str])
+    publish.with_options({"on_complete": lambda result: assert_type(result, str), "timeout": 30})
+    publish.with_options(timeout={"ms": 1, "onTimeout": "cancel"}, retry={"delay_ms": 1}, cancel={"graceful": False})
+    shared: RunOptionsDict = {"retry": {"backoff": "linear", "shouldRetry": lambda error: bool(error.args)}}
+    tick.with_options(shared)
+    RunOptions(timeout={"ms": 1})
+    publish.with_options(retry={"delay": 1})  # type: ignore[arg-type]
+    publish.with_options({"timeOut": 1})  # type: ignore[arg-type]
 
 
 def after_cancel_may_take_the_reason() -> None:

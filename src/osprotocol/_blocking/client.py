@@ -51,7 +51,9 @@ class BlockingClient(ClientMirror):
 
         Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
         """
-        return self.create_run(workflow, *args, **kwargs).start()
+        with no_fork():
+            run = Run(workflow, args, kwargs)
+        return BlockingRun(self, run).start()
 
     def start_many(self, workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[str]:
         """Start one run for each input and return the run ids in order. See `Client.start_many`."""

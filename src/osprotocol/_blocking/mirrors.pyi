@@ -19,7 +19,7 @@ from osprotocol.client import Labels, Statuses
 from osprotocol.documents import File
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Instant
-from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.large import LargeValue
@@ -190,7 +190,7 @@ class ExecutionMirror(Mirror, Generic[R_co]):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
         on_reject: Literal["cancel", "continue"] = "cancel",
     ) -> Approval: ...
     @overload
@@ -208,7 +208,7 @@ class ExecutionMirror(Mirror, Generic[R_co]):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
         on_reject: Literal["cancel", "continue"] = "cancel",
     ) -> Approval[T]: ...
     @overload

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
 from functools import cache
@@ -15,10 +15,11 @@ from osprotocol._foundation.limits import DURATION_MS
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 from osprotocol.protocol._camel import to_camel
-from osprotocol.protocol._options import given_span, reject_dict, span_ms
-from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol._options import by_python_name, given_span, reject_option, span_ms
+from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
+from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
-from osprotocol.protocol.run import RunOptions, no_options
+from osprotocol.protocol.run import RunOptions, RunOptionsDict, no_options
 from osprotocol.protocol.timeout import Timeout
 
 _SETTINGS = ("name", "version", "title", "options", "strict", "queue", "keep", "keep_stream", "schedule", "zone")
@@ -26,6 +27,8 @@ _RUN_OPTIONS = (
     "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget", "expires",
     "on_status_change", "on_complete", "on_failed"
 )  # fmt: skip
+_FIELD_BY_KEYWORD = {"key": "idempotency_key", "head_start": "head_start_ms"}
+"""The keywords of ``with_options`` that `RunOptions` has under another name."""
 _INSTEAD_OF_CELERY_OPTION = {
     "bind": "use current_step() in the function",
     "max_retries": "write retry=3",
@@ -161,20 +164,50 @@ def warn_of_rule(name: str, rule: str) -> None:
         logging.getLogger("osprotocol").warning("schedule %s: %s", name, problem)
 
 
-def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -> RunOptions:
+def run_options(
+    owner: str, options: RunOptions | RunOptionsDict | None, given: dict[str, Any], earlier: RunOptions | None = None
+) -> RunOptions:
     """Return `options` with the keyword overrides in `given` applied. None means not given.
+
+    An object replaces the `earlier` options. A dict, like keywords, changes only those that it names.
 
     Raises:
         InvalidOptionError: an option is invalid.
     """
-    options = no_options() if options is None else options
-    if not isinstance(options, RunOptions):
-        raise InvalidOptionError(f"{owner}.options", f"must be RunOptions(...), not {options!r:.60}")
+    if isinstance(options, RunOptions):
+        return _changed(owner, options, given)
+    result = earlier or no_options()
+    if isinstance(options, dict):
+        result = _changed(owner, result, _keywords_in(owner, options))
+    elif options:
+        raise InvalidOptionError(f"{owner}.options", f"must be RunOptions(...) or a dict, not {options!r:.60}")
+    return _changed(owner, result, given)
+
+
+def added_options(owner: str, earlier: RunOptions, added: RunOptions | dict[str, Any]) -> RunOptions:
+    """Return the `earlier` options, changed only where an object or a dict sets one."""
+    if isinstance(added, dict):
+        return _changed(owner, earlier, _keywords_in(owner, added))
+    names = [name for name in RunOptions._parameters() if getattr(added, name) != getattr(no_options(), name)]
+    return replace(earlier, **{name: getattr(added, name) for name in names})
+
+
+def _keywords_in(owner: str, options: Mapping[str, Any]) -> dict[str, Any]:
+    keywords = by_python_name(options, (*RunOptions._parameters(), *_FIELD_BY_KEYWORD), owner)
+    for keyword, field in _FIELD_BY_KEYWORD.items():
+        if keyword in keywords and field in keywords:
+            raise InvalidOptionError(owner, f"has both {keyword!r} and {field!r}; remove one")
+    return keywords
+
+
+def _changed(owner: str, options: RunOptions, given: dict[str, Any]) -> RunOptions:
     changes = {name: value for name, value in given.items() if value is not None}
     if "timeout" in changes:
         changes["timeout"] = _timeout(changes["timeout"], f"{owner}.timeout")
     if "retry" in changes:
         changes["retry"] = _retry(changes["retry"], f"{owner}.retry")
+    if isinstance(changes.get("cancel"), dict):
+        changes["cancel"] = Cancel._from_dict(changes["cancel"], f"{owner}.cancel")
     if "head_start" in changes:
         changes["head_start_ms"] = span_ms(changes.pop("head_start"), f"{owner}.head_start", least=-DURATION_MS)
     if isinstance(changes.get("start_at"), int | float | str):
@@ -200,7 +233,7 @@ def _default_approval_config() -> ApprovalConfig:
     return ApprovalConfig()
 
 
-def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> ApprovalConfig:
+def approval_config(config: ApprovalConfig | ApprovalConfigDict | None, call: str, **given: Any) -> ApprovalConfig:
     """Return `config` with the keyword overrides in `given` applied. None means not given.
 
     Args:
@@ -212,8 +245,9 @@ def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> A
     Raises:
         InvalidOptionError: an option is invalid.
     """
+    if isinstance(config, dict):
+        config = ApprovalConfig._from_dict(config, f"{call}.config")
     config = config or _default_approval_config()
-    reject_dict(config, "ApprovalConfig", f"{call}.config")
     changes = {name: value for name, value in given.items() if value is not None}
     if not changes:
         return config
@@ -232,18 +266,15 @@ def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> A
 def _reject_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:
     for name in given:
         if name not in known:
-            from difflib import get_close_matches  # only for errors, and slow to import
-
-            similar = get_close_matches(name, known, 1)
-            advice = f"; did you mean {similar[0]!r}?" if similar else f"; options are {', '.join(known)}"
-            raise InvalidOptionError(f"{owner}.{name[:40]}", f"is not a known option{advice}")
+            reject_option(owner, name, known)
 
 
 def _retry(value: Any, option: str) -> Retry | None:
     """Convert an option to a `Retry`; a number is the count of retries."""
     if value is None or isinstance(value, Retry):
         return value
-    reject_dict(value, "Retry", option)
+    if isinstance(value, dict):
+        return Retry._from_dict(value, option)
     if isinstance(value, bool) or not isinstance(value, int):
         raise InvalidOptionError(option, f"must be a Retry or a number of retries, not {value!r:.60}")
     return Retry(attempts=value)
@@ -253,5 +284,6 @@ def _timeout(value: Any, option: str) -> Timeout | None:
     """Convert an option to a `Timeout`; a number is in seconds."""
     if value is None or isinstance(value, Timeout):
         return value
-    reject_dict(value, "Timeout", option)
+    if isinstance(value, dict):
+        return Timeout._from_dict(value, option)
     return Timeout(ms=given_span(value, option, "a Timeout, a timedelta or a number of seconds"))

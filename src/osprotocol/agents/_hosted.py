@@ -35,8 +35,8 @@ from osprotocol._values.json import decode, encode
 from osprotocol.codec import StepCodec
 from osprotocol.context import Context, CurrentStep, current_context
 from osprotocol.errors import WorkflowDefinitionError
-from osprotocol.protocol.retry import Retry
-from osprotocol.protocol.timeout import Timeout
+from osprotocol.protocol.retry import Retry, RetryDict
+from osprotocol.protocol.timeout import Timeout, TimeoutDict
 from osprotocol.workflow import OwnCode, running, step
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
@@ -67,8 +67,8 @@ class StepSettings(TypedDict, total=False):
         at_most_once: after a crash, a person decides whether the call runs again.
     """
 
-    retry: Retry | int
-    timeout: Timeout | timedelta | float
+    retry: Retry | RetryDict | int
+    timeout: Timeout | TimeoutDict | timedelta | float
     at_most_once: bool
 
 

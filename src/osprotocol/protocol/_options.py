@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import inspect
+from collections.abc import Collection, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Self
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, Self
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
@@ -54,6 +56,25 @@ class Options:
                 reject_dict(first["input"], first["ctx"]["class_name"], name)
             raise InvalidOptionError(name, first["msg"]) from None
 
+    @classmethod
+    def _from_dict(cls, given: Mapping[str, Any], option: str) -> Self:
+        """Return the options that a dict describes, as if its items had been passed to the class.
+
+        Raises:
+            InvalidOptionError: a key is unknown or missing, or a value is not valid.
+        """
+        parameters = cls._parameters()
+        arguments = by_python_name(given, parameters, option)
+        for name, parameter in parameters.items():
+            if parameter.default is parameter.empty and name not in arguments:
+                raise InvalidOptionError(option, f"needs the key {name!r}")
+        return cls(**arguments)
+
+    @classmethod
+    @cache
+    def _parameters(cls) -> Mapping[str, inspect.Parameter]:
+        return inspect.signature(cls).parameters
+
     def to_wire(self) -> dict[str, Any]:
         """The protocol's JSON form as Python data."""
         wire: dict[str, Any] = self._adapter().dump_python(self, mode="json", by_alias=True)
@@ -73,8 +94,36 @@ class Options:
         return TypeAdapter(cls)
 
 
+def by_python_name(given: Mapping[str, Any], names: Collection[str], option: str) -> dict[str, Any]:
+    """Return the items of a dict of options under their `names`. A key may also be a name in camelCase.
+
+    Raises:
+        InvalidOptionError: a key is unknown, or two keys are the same option.
+    """
+    name_by_key = {key: name for name in names for key in (name, to_camel(name))}
+    arguments: dict[str, Any] = {}
+    for key, value in given.items():
+        if key not in name_by_key:
+            is_camel = not str(key).islower()
+            reject_option(option, str(key), [to_camel(name) if is_camel else name for name in names])
+        name = name_by_key[key]
+        if name in arguments:
+            raise InvalidOptionError(option, f"has both {name!r} and {to_camel(name)!r}; remove one")
+        arguments[name] = value
+    return arguments
+
+
+def reject_option(owner: str, name: str, known: Sequence[str]) -> NoReturn:
+    """Raise the error for an unknown option, with the one that may be meant."""
+    from difflib import get_close_matches  # only for errors, and slow to import
+
+    similar = get_close_matches(name, known, 1)
+    advice = f"did you mean {similar[0]!r}?" if similar else f"options are {', '.join(known)}"
+    raise InvalidOptionError(f"{owner}.{name[:40]}", f"is not a known option; {advice}")
+
+
 def reject_dict(value: object, class_name: str, option: str) -> None:
-    """Reject a dict, as the protocol's TypeScript has it, and show the call of the class to write instead."""
+    """Reject a dict where only an object will do, and show the call of the class to write instead."""
     if isinstance(value, dict):
         from pydantic.alias_generators import to_snake
 

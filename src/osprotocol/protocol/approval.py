@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar, Literal, TypedDict
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
@@ -103,6 +103,31 @@ class ApprovalConfig(Options):
                     f"ApprovalConfig.{name}", f"{len(unique)} names are over the limit APPROVERS_PER_REQUEST = {limit}"
                 )
             object.__setattr__(self, name, unique)
+
+
+class ApprovalConfigDict(TypedDict, total=False):
+    """An `ApprovalConfig` as a dict."""
+
+    timeout_ms: int | timedelta | None
+    timeoutMs: int | timedelta | None
+    auto_approve_on_timeout: bool
+    autoApproveOnTimeout: bool
+    approvers: Sequence[str]
+    required_approvals: int
+    requiredApprovals: int
+    reject_threshold: int
+    rejectThreshold: int
+    channels: Sequence[Channel]
+    four_eyes: bool
+    fourEyes: bool
+    not_by: Sequence[str | None]
+    notBy: Sequence[str | None]
+    remind_ms: int | timedelta | None
+    remindMs: int | timedelta | None
+    escalate_ms: int | timedelta | None
+    escalateMs: int | timedelta | None
+    escalate_to: Sequence[str]
+    escalateTo: Sequence[str]
 
 
 _compat.forward_old_names(__name__)

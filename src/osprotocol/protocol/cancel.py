@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any
+from typing import Any, TypedDict
 
 from osprotocol import _compat
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
@@ -48,3 +48,16 @@ class Cancel(Options):
             before_cancel=before_cancel,
             after_cancel=after_cancel,
         )
+
+
+class CancelDict(TypedDict, total=False):
+    """A `Cancel` as a dict."""
+
+    reason: str | None
+    graceful: bool
+    graceful_timeout_ms: int | timedelta
+    gracefulTimeoutMs: int | timedelta
+    before_cancel: Callable[[], Any] | None
+    beforeCancel: Callable[[], Any] | None
+    after_cancel: Callable[[str | None], Any] | Callable[[], Any] | None
+    afterCancel: Callable[[str | None], Any] | Callable[[], Any] | None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar, Literal, TypedDict
 
 from osprotocol import _compat
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms, span_ms
@@ -106,3 +106,19 @@ class Retry(Options):
     def __post_init__(self) -> None:
         if self.max_delay_ms == _MAX_DELAY_MS < self.delay_ms:
             object.__setattr__(self, "max_delay_ms", self.delay_ms)
+
+
+class RetryDict(TypedDict, total=False):
+    """A `Retry` as a dict."""
+
+    attempts: int
+    delay_ms: int | timedelta
+    delayMs: int | timedelta
+    backoff: Literal["none", "linear", "exponential"]
+    max_delay_ms: int | timedelta | None
+    maxDelayMs: int | timedelta | None
+    jitter: float
+    should_retry: Callable[[Exception], Any] | None
+    shouldRetry: Callable[[Exception], Any] | None
+    on_retry: Callable[[Exception, int], Any] | None
+    onRetry: Callable[[Exception, int], Any] | None

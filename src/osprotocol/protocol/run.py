@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import cache, cached_property
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeAlias, TypedDict, TypeVar
 
 from osprotocol import _compat
 from osprotocol._foundation import limits
@@ -18,10 +18,10 @@ from osprotocol._foundation.invisible import strip_invisible
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
 from osprotocol.protocol.budget import Budget
-from osprotocol.protocol.cancel import Cancel
+from osprotocol.protocol.cancel import Cancel, CancelDict
 from osprotocol.protocol.limit import Limit
-from osprotocol.protocol.retry import Retry
-from osprotocol.protocol.timeout import Timeout
+from osprotocol.protocol.retry import Retry, RetryDict
+from osprotocol.protocol.timeout import Timeout, TimeoutDict
 
 
 class RunStatus(StrEnum):
@@ -64,6 +64,7 @@ if TYPE_CHECKING:
     import typing_extensions  # not at run time: importing osprotocol loads no other package
 
     _R_contra = typing_extensions.TypeVar("_R_contra", contravariant=True, default=Any)
+    _R = typing_extensions.TypeVar("_R", default=Any)
 
     class _Executes(Protocol):
         @property
@@ -76,6 +77,7 @@ if TYPE_CHECKING:
     Connection: TypeAlias = _Executes | _HasCursor
 else:
     _R_contra = TypeVar("_R_contra", contravariant=True)
+    _R = TypeVar("_R")
 
     class _Connections(type(Protocol)):
         def __instancecheck__(cls, value: object) -> bool:
@@ -152,9 +154,9 @@ class RunOptions(Options, Generic[_R_contra]):
     def __init__(
         self,
         *,
-        timeout: Timeout | None = None,
-        retry: Retry | None = None,
-        cancel: Cancel | None = None,
+        timeout: Timeout | TimeoutDict | None = None,
+        retry: Retry | RetryDict | None = None,
+        cancel: Cancel | CancelDict | None = None,
         on_complete: Callable[[_R_contra], Any] | None = None,
         on_failed: Callable[[Any], Any] | None = None,
         on_status_change: Callable[[RunStatus], Any] | None = None,
@@ -171,9 +173,9 @@ class RunOptions(Options, Generic[_R_contra]):
         expires: datetime | timedelta | None = None,
     ) -> None:
         super().__init__(
-            timeout=timeout,
-            retry=retry,
-            cancel=cancel,
+            timeout=Timeout._from_dict(timeout, "RunOptions.timeout") if isinstance(timeout, dict) else timeout,
+            retry=Retry._from_dict(retry, "RunOptions.retry") if isinstance(retry, dict) else retry,
+            cancel=Cancel._from_dict(cancel, "RunOptions.cancel") if isinstance(cancel, dict) else cancel,
             on_complete=on_complete,
             on_failed=on_failed,
             on_status_change=on_status_change,
@@ -238,6 +240,38 @@ class RunOptions(Options, Generic[_R_contra]):
                 self.cancel and self.cancel.after_cancel,
             )
         )
+
+
+class RunOptionsDict(TypedDict, Generic[_R], total=False):
+    """The arguments of `RunOptions` or of `Workflow.with_options` as a dict, with keys in snake_case or camelCase."""
+
+    timeout: Timeout | TimeoutDict | timedelta | float | None
+    retry: Retry | RetryDict | int | None
+    cancel: Cancel | CancelDict | None
+    on_complete: Callable[[_R], Any] | None
+    onComplete: Callable[[_R], Any] | None
+    on_failed: Callable[[Any], Any] | None
+    onFailed: Callable[[Any], Any] | None
+    on_status_change: Callable[[RunStatus], Any] | None
+    onStatusChange: Callable[[RunStatus], Any] | None
+    labels: Mapping[str, str] | None
+    key: str | UUID | None
+    idempotency_key: str | UUID | None
+    idempotencyKey: str | UUID | None
+    start_at: datetime | timedelta | float | None
+    startAt: datetime | timedelta | float | None
+    limit: Limit | None
+    head_start: timedelta | float | None
+    headStart: timedelta | float | None
+    head_start_ms: int | timedelta
+    headStartMs: int | timedelta
+    budget: Budget | None
+    connection: Connection | None
+    by: str | Sequence[str] | None
+    inherited_labels: Sequence[str]
+    inheritedLabels: Sequence[str]
+    queue: str | None
+    expires: datetime | timedelta | float | None
 
 
 def refuse_connection(options: RunOptions | None) -> None:

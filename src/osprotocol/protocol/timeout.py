@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Literal
+from typing import Any, Literal, Required, TypedDict
 
 from osprotocol import _compat
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
@@ -45,3 +45,14 @@ class Timeout(Options):
             clock=clock,
             on_timeout_callback=on_timeout_callback,
         )
+
+
+class TimeoutDict(TypedDict, total=False):
+    """A `Timeout` as a dict."""
+
+    ms: Required[int | timedelta]
+    on_timeout: Literal["fail", "cancel", "continue"]
+    onTimeout: Literal["fail", "cancel", "continue"]
+    clock: Literal["active", "wall"]
+    on_timeout_callback: Callable[[], Any] | None
+    onTimeoutCallback: Callable[[], Any] | None

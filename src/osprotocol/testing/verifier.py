@@ -56,7 +56,7 @@ class Verifier:
 
         if not isinstance(workflow, Workflow):
             raise InvalidOptionError("verify", f"needs a function with @workflow, not {workflow!r:.60}")
-        run = workflow.create_run(*args, **kwargs)
+        run = workflow.make_run(workflow, args, kwargs)
         with tempfile.TemporaryDirectory(prefix="osprotocol-test-") as folder:
             straight = await Verification(self._settings, run, Path(folder)).check()
         for copy in straight.script.persons:

@@ -48,7 +48,7 @@ from osprotocol._values.large import expanded
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, WrongTaskError
 from osprotocol.protocol._options import duration_ms, given_span
-from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
 
 
@@ -247,7 +247,7 @@ class EmbeddedContext(Context):
         escalate: float | timedelta | None = None,
         escalate_to: Sequence[str] | None = None,
         timeout: float | timedelta | None = None,
-        config: ApprovalConfig | None = None,
+        config: ApprovalConfig | ApprovalConfigDict | None = None,
     ) -> ContextOperation:
         if positional:
             config, payload = _compat.approval_arguments(positional, config, payload)
