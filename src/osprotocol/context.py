@@ -41,6 +41,18 @@ class OneArgument(Protocol[T_contra, R_co]):
         """See `Workflow.create_run`."""
 
 
+class _Partial(Protocol[P, R_co]):
+    """A `functools.partial`, with the parameters that are left. Its `keywords` make the result type `Any`.
+
+    Overloads could be exact, but would obscure a type checker's message for every wrong argument of a plain call.
+    """
+
+    @property
+    def keywords(self) -> Mapping[str, R_co]: ...
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> object: ...
+
+
 class Call(ABC, Generic[T]):
     """A call that the run has read with `Context.wait_for_call`. Answer it once, in the workflow's own code.
 
@@ -236,7 +248,7 @@ class Context(ABC):
         Failures work as in `gather`. A retry of the run repeats only the failed items.
 
         Args:
-            fn: a step or a workflow that takes one argument.
+            fn: a step, task or workflow that takes one argument. Bind any others with `functools.partial`.
             items: the arguments. For a set, the results follow the order in which this process iterates over it.
             max_concurrency: the most items that run at the same time.
             return_exceptions: let all items finish, and return the exceptions of failed items among the results.
@@ -247,7 +259,7 @@ class Context(ABC):
         """
 
     @abstractmethod
-    async def run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    async def run(self, workflow: Workflow[P, R] | _Partial[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Run a workflow as a child run and return its result. Pausing or cancelling this run also affects the child.
 
         Survives a crash: the child run. It does not start twice.
@@ -257,7 +269,7 @@ class Context(ABC):
             InvalidOptionError: the workflow has an idempotency key, which child runs cannot have.
         """
 
-    async def start(self, workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
+    async def start(self, workflow: Workflow[P, Any] | _Partial[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
         """Start a run of a workflow or task and return its id, without waiting for it.
 
         The new run is not a child run: it continues no matter how this run ends. It has the workflow's options,
@@ -583,6 +595,9 @@ class CurrentStep(ABC):
 
     def _note_wait(self, run_id: str, is_waiting: bool) -> None:  # noqa: B027 - a user's stand-in needs none
         """Note that the step's code begins or ends a wait for another run."""
+
+    def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - a user's stand-in needs none
+        """Note that the step's code calls a step, task or workflow as a plain function, without these options."""
 
     @property
     def _starters(self) -> tuple[str, ...]:

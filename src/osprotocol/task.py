@@ -102,6 +102,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
             advice = f"write 'await ctx.run({self.function.__name__}, ...)', or use ctx.start"
             problem = f"it was called directly, so every replay would run it again; {advice}"
             raise own.misused(WorkflowDefinitionError(self.name, problem))
+        self._note_direct_call()
         function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
         result: C = function(*args, **kwargs)
         return result

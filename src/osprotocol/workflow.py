@@ -30,6 +30,7 @@ from osprotocol import _compat
 from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import editions_of, key_code_of
+from osprotocol._definition.direct_calls import options_in_force
 from osprotocol._definition.options import (
     StepOptions,
     added_options,
@@ -259,7 +260,7 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
         others = {"process": options.process, "at_most_once": options.at_most_once}
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
     note_application(function)
-    marked = cast(Any, _plain(function))
+    marked = cast(Any, _plain(function, options))
     marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options, is_task_kept), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)
     return StepMethod(marked) if is_in_class(function) else marked
@@ -270,15 +271,24 @@ def _with_options(function: Callable[..., Any], options: StepOptions, /, **chang
     return mark_step(function, replace(options, **given))
 
 
-def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
+def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
     """The same function to call, except in a workflow's own code: `ctx.step` calls the one inside."""
+    name, lost = getattr(function, "__name__", options.name), options_in_force(options)
+
+    def check_caller() -> None:
+        __tracebackhide__ = True
+        caller = running.get()
+        if isinstance(caller, OwnCode):
+            raise caller.refuse(function)
+        if caller is not None:
+            caller._note_direct_call(name, lost)
+
     if inspect.iscoroutinefunction(function):
 
         @functools.wraps(function)
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             __tracebackhide__ = True
-            if isinstance(own := running.get(), OwnCode):
-                raise own.refuse(function)
+            check_caller()
             return await function(*args, **kwargs)
 
         return call_async
@@ -286,8 +296,7 @@ def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
         __tracebackhide__ = True
-        if isinstance(own := running.get(), OwnCode):
-            raise own.refuse(function)
+        check_caller()
         return function(*args, **kwargs)
 
     return call
@@ -573,7 +582,15 @@ class Workflow(Generic[P, R]):
     @_compat.also_accepts(_compat.first_by_name)
     async def __call__(self, ctx: Context, /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Call the function with your own context, for tests."""
+        self._note_direct_call()
         return await self.function(ctx, *args, **kwargs)
+
+    def _note_direct_call(self) -> None:
+        caller = running.get()
+        if caller is None or isinstance(caller, OwnCode):
+            return
+        lost = options_in_force(self.options, self.run_options, self._step and self._step.options, queue=self.queue)
+        caller._note_direct_call(getattr(self.function, "__name__", self.name), lost)
 
     def __repr__(self) -> str:
         return f"<workflow {self.name}>"

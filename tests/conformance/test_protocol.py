@@ -187,8 +187,8 @@ async def test_the_options_of_the_usage_example_work_as_plain_json():
     async with EmbeddedHarness() as h, Served(h.client) as served, await http_client(served) as http:
         shaky = Shaky(h, 3)
 
-        async def flow(ctx: Context, name: str) -> None:
-            await ctx.step(shaky.step, name)
+        async def flow(ctx: Context) -> None:
+            await ctx.step(shaky.step, "Tokyo")
             await ctx.sleep(31)
 
         started = await http.post("/runs", json=body | {"workflow": h.define(flow).name})

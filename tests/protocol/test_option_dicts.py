@@ -125,7 +125,8 @@ async def test_the_options_of_the_protocols_example_take_effect():
         await client.clock.advance(50)
         with pytest.raises(RunFailedError):
             await execution.result
-    assert (execution.snapshot.attempt, statuses) == (4, ["pending", "in-progress", "failed"])
+        attempts = execution.snapshot.attempt
+    assert (attempts, statuses) == (4, ["pending", "in-progress", "failed"])
 
 
 def test_the_blocking_client_takes_the_options_too(osp):

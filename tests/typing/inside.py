@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Annotated, assert_type
 from uuid import UUID
 
@@ -43,6 +44,8 @@ async def together(ctx: Context) -> None:
 
 async def over_many(ctx: Context) -> None:
     assert_type(await ctx.map(price, [Order(1, 2.0)], max_concurrency=2), list[float])
+    assert_type(await ctx.map(partial(sell, ctx), [Order(1, 2.0)]), list[Receipt])
+    assert_type(await ctx.run(partial(sell, ctx), Order(1, 2.0)), Any)
     assert_type(await ctx.map(plain_sync, ["x"]), list[int])
     assert_type(await ctx.map(sell, [Order(1, 2.0)]), list[Receipt])
     assert_type(await ctx.map(price, [Order(1, 2.0)], finish=True), list[float])

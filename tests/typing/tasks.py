@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import assert_type
+from functools import partial
+from typing import Any, assert_type
 
 from osprotocol import Context, Execution, Workflow, run, start, task, workflow
 
@@ -26,6 +27,10 @@ def clean_up() -> None: ...
 async def publish(ctx: Context) -> None:
     assert_type(await ctx.run(transcode, 1), str)
     assert_type(await ctx.run(resize, "a.png", width=1), bytes)
+    assert_type(await ctx.map(partial(resize, width=1), ["a.png"]), list[bytes])
+    assert_type(await ctx.run(partial(resize, "a.png"), width=1), Any)
+    assert_type(await ctx.run(partial(transcode, 1)), Any)
+    assert_type(await ctx.start(partial(transcode, 1)), str)
     assert_type(await ctx.map(transcode, [1, 2]), list[str])
     assert_type(await ctx.start(transcode.with_options(key="a"), 1), str)
     await ctx.start(transcode, "one")  # type: ignore[arg-type]

@@ -243,8 +243,6 @@ def child_arguments(
     workflow: Any, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[Any, tuple[Any, ...], dict[str, Any]]:
     """Return the workflow and arguments of a call that may have the form ``ctx.run(workflow, input, options)``."""
-    if workflow is MISSING:
-        workflow = pop_first("ctx.run", "workflow", kwargs)
     options, args, kwargs = start_arguments(workflow, args, kwargs)
     if options is workflow.run_options:
         return workflow, args, kwargs

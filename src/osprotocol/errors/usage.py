@@ -98,6 +98,11 @@ class WrongTaskError(UsageError):
 
     def __str__(self) -> str:
         called = f"{self.operation} at {self.where}" if self.where else self.operation
+        if self.step == "<lambda>":
+            return (
+                f"{called} was called inside step {self.step!r}; to bind arguments, use functools.partial instead of "
+                f"the lambda, as in ctx.map(partial(function, argument), items)"
+            )
         if self.step is not None:
             return (
                 f"{called} was called inside step {self.step!r}; call it in the workflow instead, or use current_step()"

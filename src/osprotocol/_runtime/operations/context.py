@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+import inspect
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence, ValuesView
 from datetime import datetime, timedelta
 from itertools import islice
 from typing import Any
@@ -28,6 +29,7 @@ from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.operations.approvals import ask_approval
+from osprotocol._runtime.operations.callees import advice_to_bind, starts_runs, workflow_call
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
@@ -46,7 +48,7 @@ from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded
 from osprotocol.context import Context
-from osprotocol.errors import InvalidOptionError, WrongTaskError
+from osprotocol.errors import InvalidOptionError, InvalidValueError, WrongTaskError
 from osprotocol.protocol._options import duration_ms, given_span
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -138,6 +140,7 @@ class EmbeddedContext(Context):
         self, attempt: Attempt, branch: Branch, return_exceptions: bool, *operations: Coroutine[Any, Any, Any]
     ) -> tuple[Any, ...]:
         try:
+            _check_unpacked("ctx.gather", operations)
             for operation in operations:
                 if not asyncio.iscoroutine(operation):
                     raise WrongTaskError(f"ctx.gather with a {type(operation).__name__} that is not a coroutine")
@@ -151,6 +154,7 @@ class EmbeddedContext(Context):
 
     async def _first(self, attempt: Attempt, branch: Branch, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
         try:
+            _check_unpacked("ctx.first", operations)
             if not all(map(asyncio.iscoroutine, operations)) or not operations:
                 raise InvalidOptionError("ctx.first", "needs one or more operations, such as ctx.sleep(60)")
             group = FanOut(attempt, branch, len(operations), stops=True, is_race=True)
@@ -193,9 +197,10 @@ class EmbeddedContext(Context):
         if isinstance(items, set | frozenset):
             order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, values)
 
+        operation = self.run if starts_runs(fn) else self.step
+
         def make(number: int) -> ContextOperation:
-            item = values[order[number]]
-            return self.run(fn, item) if isinstance(fn, Workflow) else self.step(fn, item)
+            return operation(fn, values[order[number]])
 
         progress = attempt.residence.track_progress()
         progress.begin(len(values))
@@ -203,6 +208,10 @@ class EmbeddedContext(Context):
             kind = FinishingMap if finish else FanOut
             group = kind(attempt, branch, len(values), stops=not (return_exceptions or finish))
             outcomes = await group.run(make, max_concurrency, progress)
+        except InvalidValueError as error:
+            if advice := advice_to_bind(fn):
+                raise InvalidValueError(error.what, (*error.problems, ("$", advice))) from None
+            raise
         finally:
             progress.end()
         if isinstance(order, list):
@@ -218,12 +227,17 @@ class EmbeddedContext(Context):
 
     # -------------------------------------------------------------- children
 
-    def run(self, workflow: Workflow[..., Any] = _compat.MISSING, /, *args: Any, **kwargs: Any) -> ContextOperation:
-        if workflow is _compat.MISSING or kwargs or len(args) != len(workflow.parameters._names):
+    def run(self, workflow: Any = _compat.MISSING, /, *args: Any, **kwargs: Any) -> ContextOperation:
+        if workflow is _compat.MISSING:
+            workflow = _compat.pop_first("ctx.run", "workflow", kwargs)
+        if not isinstance(workflow, Workflow):
+            workflow, args, kwargs = workflow_call("ctx.run", workflow, args, kwargs)
+        if kwargs or len(args) != len(workflow.parameters._names):
             workflow, args, kwargs = _compat.child_arguments(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.run", run_child, workflow, args, kwargs)
 
-    def start(self, workflow: Workflow[..., Any], /, *args: Any, **kwargs: Any) -> ContextOperation:
+    def start(self, workflow: Any, /, *args: Any, **kwargs: Any) -> ContextOperation:
+        workflow, args, kwargs = workflow_call("ctx.start", workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.start", start_run, workflow, args, kwargs)
 
     # -------------------------------------------------------------- chapters
@@ -386,6 +400,16 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     value = make() if reusable is None else reusable.last.value or "0"
     attempt.journal.record(c.Entry("value.recorded", position, name, key, None, value))
     return value
+
+
+def _check_unpacked(call: str, operations: Sequence[object]) -> None:
+    """Reject operations that were passed as one list or generator."""
+    given = operations[0] if operations else None
+    if not isinstance(given, list | tuple | set | ValuesView | Iterator) or inspect.isawaitable(given):
+        return
+    if not isinstance(given, Iterator):
+        discard(given)  # or a missing `await` would be blamed
+    raise InvalidOptionError(call, f"got a {type(given).__name__}; unpack it with *, as in {call}(*operations)")
 
 
 def _time_left(timeout: float | timedelta | None, call: str) -> float | timedelta | None:

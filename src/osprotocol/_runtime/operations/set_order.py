@@ -9,12 +9,13 @@ from osprotocol._runtime.calls.compare import Difference, Likeness
 from osprotocol._runtime.calls.describe import Arguments, arguments_digest, child_digest, old_child_digest, unpacked
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.children import has_input
 from osprotocol._runtime.records import MARK, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.annex import without_annex
 from osprotocol.errors import InvalidOptionError, InvalidValueError
-from osprotocol.workflow import Workflow, step_definition
+from osprotocol.workflow import step_definition
 
 
 class _Item(NamedTuple):
@@ -40,9 +41,8 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
         InvalidOptionError: two items cannot be distinguished.
         Unwind: a record matches two items equally well; a person is asked.
     """
-    items = [
-        _child_item(attempt, fn, one) if isinstance(fn, Workflow) else _step_item(attempt, fn, one) for one in values
-    ]
+    item_of = _child_item if starts_runs(fn) else _step_item
+    items = [item_of(attempt, fn, value) for value in values]
     hidden = [item.digests[0] for item in items if not item.is_visible]
     if len(set(hidden)) < len(hidden) and not attempt.replay.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
@@ -99,9 +99,10 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
     return _Item((identity.digest, *old, *(one + arguments.parts() for one in old)), likeness, identity.is_visible)
 
 
-def _child_item(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _Item:
+def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+    workflow, args, kwargs = workflow_call("ctx.map", fn, (value,), {})
     try:
-        data = workflow.parameters.dump_with_losses((value,), {})[0]  # its branch reports them
+        data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # its branch reports them
     except InvalidValueError:  # its branch fails with this error
         return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))

@@ -21,7 +21,7 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
-from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError, _prices
+from osprotocol.errors import FencedError, IdempotencyConflictError, _prices
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
 
@@ -79,8 +79,6 @@ async def start_run(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> str:
     """Start a run at the next position of a branch, and return its id."""
-    if not isinstance(workflow, Workflow):
-        raise InvalidOptionError("ctx.start", f"needs a @workflow or a @task, not {workflow!r:.60}")
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 from weakref import WeakKeyDictionary
 
 from osprotocol import _compat
+from osprotocol._definition.direct_calls import warning_of_direct_call
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, Clock, to_iso
 from osprotocol._foundation.ids import check_name
@@ -34,6 +35,7 @@ from osprotocol.context import CurrentStep
 from osprotocol.errors import OSProtocolError, StepTimedOutError
 from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.protocol.events import STEPS_RUNNING
+from osprotocol.workflow import StepDefinition
 
 _CHECK_INTERVAL_S = 0.5
 _LONG_US = US_PER_S // 2
@@ -53,6 +55,7 @@ _sending = threading.RLock()
 class Described(Protocol):
     """The call that a running step executes."""
 
+    definition: StepDefinition
     key: str | None
     title: str | None
 
@@ -98,6 +101,7 @@ class RunningStep(CurrentStep):
     """
 
     _cancelled: _StopSignal | None = None
+    _has_warned_of_direct_call = False
 
     def __init__(
         self,
@@ -182,6 +186,12 @@ class RunningStep(CurrentStep):
 
     def _note_return(self) -> None:
         self.returned_at = self.run.owner.clock.now()
+
+    def _note_direct_call(self, name: str, lost: list[str]) -> None:
+        is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
+        if lost and is_wrapper and not self._has_warned_of_direct_call:
+            self._has_warned_of_direct_call = True  # what the called function calls in turn is not the wrapper's doing
+            self.run.warn_once(warning_of_direct_call(self.name, name, lost))
 
     def _note_wait(self, run_id: str, is_waiting: bool) -> None:
         if is_waiting:

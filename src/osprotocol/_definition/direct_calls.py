@@ -1,0 +1,28 @@
+"""What a step, task or workflow loses when a wrapper, such as a lambda, calls it as a plain function."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from osprotocol._definition.queues import DEFAULT_QUEUE
+
+_OPTIONS: Final = ("limit", "retry", "timeout", "at_most_once", "transaction", "process", "raises", "queue", "budget")
+"""The options that govern how a call executes."""
+
+
+def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:
+    """Return the names of those that are set in any of these options of steps or runs, or by a workflow's queue."""
+    names = [name for name in _OPTIONS if any(getattr(source, name, None) for source in sources)]
+    has_own_queue = queue != DEFAULT_QUEUE
+    return [*names, "queue"] if has_own_queue and "queue" not in names else names
+
+
+def warning_of_direct_call(wrapper: str, called: str, lost: list[str]) -> str:
+    """Return the warning for an undecorated step that calls a function without these of its options."""
+    is_lambda = wrapper == "<lambda>"
+    warning = (
+        f"{'a lambda' if is_lambda else wrapper} calls {called} as a plain function, so these options of {called} do "
+        f"not apply: {', '.join(lost)}. Bind its arguments with functools.partial instead, as in "
+        f"ctx.map(partial({called}, argument), items), under ctx.patched if earlier runs may continue or be retried"
+    )
+    return warning if is_lambda else f"{warning}. If the plain call is intended, decorate {wrapper} with @step"
