@@ -86,10 +86,20 @@ async def runs_behind_a_limit_are_on_today(made):
 async def many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_time(made):
     await made.client.start_many(dawdling.with_options(limit=Limit(1), start_at=20), [3_600] * 101)
     await made.client.clock.advance(50)
+    assert "are waiting behind a limit, the oldest for 30 s" in (await get(made, "/workflows/dawdling")).text
+    assert await samples(made, "osp_queue_limited", workflow="dawdling") == [100]
+
+
+async def a_limit_is_a_problem_on_today_only_once_it_has_stalled(made):
+    await made.client.start_many(dawdling.with_options(limit=Limit(1)), [3_600] * 101)
+    page = (await get(made, "/today")).text
+    assert "No failed or stuck runs." in page
+    assert "Nothing needs you." in page
+    assert "100 runs are waiting behind a limit." in page
+    await made.client.clock.advance(timedelta(minutes=16))
     page = (await get(made, "/today")).text
     assert "100 runs of dawdling are waiting behind a limit." in page
-    assert "are waiting behind a limit, the oldest for 30 s" in page
-    assert await samples(made, "osp_queue_limited", workflow="dawdling") == [100]
+    assert "the runs that hold its slots" in page
 
 
 async def the_largest_incident_comes_first(made):
@@ -132,6 +142,7 @@ FACTS = [
     a_group_is_retried_now_and_audited,
     throughput_includes_child_runs_and_ends_after_an_hour,
     runs_behind_a_limit_are_on_today,
+    a_limit_is_a_problem_on_today_only_once_it_has_stalled,
     many_runs_behind_a_limit_are_an_incident_that_ages_from_their_start_time,
     the_largest_incident_comes_first,
     a_paused_workflow_promises_no_next_try,

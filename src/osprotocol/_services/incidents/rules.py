@@ -225,12 +225,14 @@ def _of_lanes(survey: Survey) -> Iterator[Incident]:
 def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
     name = _in_queue(lane.workflow, lane.queue)
     if lane.has_limit_backlog:
+        is_stalled = lane.oldest_limited_ms > _TOO_LONG_MS and not lane.completed_last_hour
+        advice = "check its rate and the runs that hold its slots" if is_stalled else "wait for their turn"
         yield Incident(
             "limited", name, lane.limited, _before(survey, lane.oldest_limited_ms),
-            _warning_if(lane.oldest_limited_ms > _TOO_LONG_MS and not lane.completed_last_hour),
+            _warning_if(is_stalled),
             f"{name}: {lane.limited:,} runs are waiting behind a limit, "
             f"the oldest for {duration(lane.oldest_limited_ms)}",
-            "check the runs that hold its slots, or raise the limit", _waiting_runs(lane.workflow),
+            f"{advice}, or raise the limit", _waiting_runs(lane.workflow),
         )  # fmt: skip
     if retries := lane.retrying:
         upcoming = f"{next_try(retries.next_at - survey.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"

@@ -47,14 +47,19 @@ class Overview:
         """Whether something prevents runs from starting or continuing."""
         return not self.workers or any(one.severity == "critical" for one in self.incidents)
 
+    @property
+    def problems(self) -> list[Incident]:
+        """The incidents, without the limits that let their runs through as they should."""
+        return [incident for incident in self.incidents if incident.kind != "limited" or incident.severity != "info"]
+
     def of_kind(self, kind: Kind) -> list[Incident]:
-        """Return the incidents of one kind."""
-        return [one for one in self.incidents if one.kind == kind]
+        """Return the problems of one kind."""
+        return [incident for incident in self.problems if incident.kind == kind]
 
 
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     """Return the sentences that summarize the overview, most urgent first."""
-    kinds: list[Kind] = [one.kind for one in overview.incidents if _is_notable(one)]
+    kinds: list[Kind] = [incident.kind for incident in overview.problems if _is_notable(incident)]
     kinds.append("failed")  # those of the whole period can be retried
     lines = (
         [] if overview.workers else ["No worker is running, so no run continues. Start one with 'osp worker TARGET'."]
@@ -67,9 +72,16 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
             lines.append(f"{count(overview.ended, 'run')} ended in {overview.period}.")
     if overview.workers and not overview.of_kind("worker"):
         lines += _work_sentences(overview)
-    if limited := sum(one.limited for one in overview.queues if not one.has_limit_backlog):
+    if limited := _healthy_limited_runs(overview):
         lines.append(f"{count(limited, 'run is', 'runs are')} waiting behind a limit.")
     return tuple(lines)
+
+
+def _healthy_limited_runs(overview: Overview) -> int:
+    """Return how many runs are waiting behind a limit that is neither a problem nor the effect of one."""
+    reported = [incident for problem in overview.problems for incident in (problem, *problem.effects)]
+    in_trouble = sum(incident.count for incident in reported if incident.kind == "limited")
+    return max(0, sum(lane.limited for lane in overview.queues) - in_trouble)
 
 
 def _is_notable(incident: Incident) -> bool:
