@@ -134,7 +134,7 @@ class Client:
         """Return the handle to a run.
 
         Args:
-            run_id: the id of the run, or a unique prefix of it.
+            run_id: the id of the run, a unique prefix, or its short id.
             workflow: the workflow whose return type the result is restored to. Default: the run's workflow if this
                 process has imported it; otherwise the result is plain JSON.
 

@@ -13,6 +13,7 @@ from tests.browser.conftest import opened_desk
 from tests.browser.desk import EVERY_ROLE, Desk, until_open
 from tests.browser.house import House
 from tests.browser.test_answering import asked, press, request_path
+from tests.server import families
 
 SERIOUS = ("serious", "critical")
 
@@ -58,8 +59,10 @@ async def furnish(desk: Desk) -> dict[str, str]:
     await desk.client.schedule("nightly", "0 2 * * *", nightly, zone="Europe/Berlin", by="ben")
     resting = await desk.client.schedule("resting", "@hourly", nightly)
     await resting.pause(by="ben")
+    parent = await desk.client.start(families.fan_out, families.tenants(7))
     pages = {
         "today": "/",
+        "parent": f"/runs/{parent.id}",
         "find": "/find?q=order",
         "sheet": "/runs?sheet=keys",
         "runs": "/runs",

@@ -14,6 +14,7 @@ from osprotocol import RunStatus
 from tests.browser import flows
 from tests.browser.desk import Desk, sign_out
 from tests.browser.test_answering import asked, decide, open_sheet, press
+from tests.server import families
 
 
 @pytest.fixture
@@ -261,3 +262,15 @@ async def test_ones_own_vote_in_another_tab_is_called_that(desk: Desk) -> None:
         await page.goto(f"/requests/{execution.requests[0].id}")
     await decide(first, "Approve")
     await expect(second.get_by_role("main")).to_contain_text("You approved this")
+
+
+async def test_a_parent_follows_a_child_that_leaves_the_queue(desk: Desk) -> None:
+    """The parent itself gets no event."""
+    holder = await desk.client.start(families.one_at_a_time, "north")
+    parent = await desk.client.start(families.fan_out, ["south"])
+    page = await desk.sign_in("ada")
+    await page.goto(f"/runs/{parent.id}")
+    row = page.get_by_role("link", name="Sync south")
+    await expect(row).to_contain_text("queued")
+    await holder.cancel()
+    await expect(row).to_contain_text("running")

@@ -32,6 +32,7 @@ ALLOWED_SCANS = {
     "unfinished_groups": "only the index of unfinished runs, as count_runs",
     "count_by_chosen_queue": "likewise",
     "retrying_runs": "likewise",
+    "find_ids_by_ending": "only the index of ids, in a thread, when a person has typed a short id",
     "alike_requests": "only the index of open requests",
     "unsuccessful_workflows": "the counters of ended runs",
     "warn_of_restore": "only the index of open requests, once for a backup",

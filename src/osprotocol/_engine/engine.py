@@ -46,7 +46,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock, SystemClock, to_datetime
 from osprotocol._foundation.exit import process_exit
-from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.ids import Ids, id_ending
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
@@ -232,7 +232,10 @@ class EmbeddedEngine:
     async def find(self, run_id: str) -> RunState:
         """Return the run with that id, which may be shortened."""
         self._check_open()
-        return self._cache_key(await self.readers.read_small(lambda reader: find_run(reader, run_id), needs=()))
+        find = partial(find_run, run_id=run_id)
+        may_read_all_ids = id_ending(run_id) is not None
+        found = self.readers.read(find) if may_read_all_ids else self.readers.read_small(find, needs=())
+        return self._cache_key(await found)
 
     async def _read_run(self, run_id: str, read: Callable[[Reader, int], T], query: str, *arguments: object) -> T:
         """Find a run and `read` with its key. With a cached key, one round trip also has the `query` of that read."""
@@ -457,6 +460,8 @@ class EmbeddedEngine:
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
+        if id_ending(run_id):
+            run_id = (await self.find(run_id)).id
         if listener is None:
             update = await self.readers.read_small(partial(self._read_update, run_id), needs=())
             self._cache_key(update.state)

@@ -17,6 +17,8 @@ _ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz"
 _TIME_CHARACTERS = 9
 _RANDOM_CHARACTERS = 11
 RUN_ID_CHARACTERS = _TIME_CHARACTERS + _RANDOM_CHARACTERS
+_SHORT_CHARACTERS = 10
+_SHORT_ID = re.compile(rf"(?:…|\.\.\.)?([{_ALPHABET}]{{{_SHORT_CHARACTERS},{RUN_ID_CHARACTERS - 1}}})")
 _ID_PATTERN = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
 _NAME_PATTERN = re.compile(r"[A-Za-z0-9_<][A-Za-z0-9_.:<>\-]*\Z")
 
@@ -106,7 +108,29 @@ def derived_fraction(seed: str, position: str) -> float:
 
 def typed_id(value: str) -> str:
     """The id that somebody means who types it in any letter case. What is no id is left for the lookup to reject."""
-    return value.lower() if isinstance(value, str) and value.isascii() else value  # type: ignore[redundant-expr]
+    is_plain = isinstance(value, str) and (value.isascii() or value.removeprefix("…").isascii())  # type: ignore[redundant-expr]
+    return value.lower() if is_plain else value
+
+
+def short_id(run_id: str) -> str:
+    """Return a run's id as the console shows it: its end, where runs of the same moment differ."""
+    return run_id if len(run_id) <= _SHORT_CHARACTERS else f"…{run_id[-_SHORT_CHARACTERS:]}"
+
+
+def id_ending(text: str) -> str | None:
+    """Return the end of a run id that a text may be: a `short_id` or more, with or without its dots."""
+    found = _SHORT_ID.fullmatch(text)
+    return found[1] if found else None
+
+
+def check_run_reference(value: str) -> str:
+    """Return a run id, its beginning or a short id, as a lookup takes it.
+
+    Raises:
+        InvalidNameError: it is none of them.
+    """
+    typed = typed_id(value)
+    return typed if id_ending(typed) else check_id(typed)
 
 
 def check_id(value: str, what: str = "run id") -> str:

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 from osprotocol._client.bulk import ACTION_BY_COMMAND
 from osprotocol._foundation import limits
+from osprotocol._foundation.ids import id_ending
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.annex import annex_of
 from osprotocol._values.attachments import contents_of, inline
@@ -38,9 +39,9 @@ def run_path(run_id: str, verb: str = "") -> str:
     Raises:
         RunNotFoundError: no run can have that id.
     """
-    if not is_id(run_id):
+    if not is_id(run_id) and not id_ending(run_id):
         raise RunNotFoundError(run_id)
-    return f"/runs/{run_id}{verb}"
+    return f"/runs/{quote(run_id)}{verb}"
 
 
 def request_path(request_id: str, verb: str = "", kind: str = "request") -> str:

@@ -27,6 +27,9 @@ _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at
 """The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
 IS_RETRYING = "r.retrying LIKE '[' || r.epoch || ',%' AND r.pause_at IS NULL"
 """Whether the unfinished run ``r`` is retrying: see _lifecycle/retries.py."""
+_OUTLINE = f"""id, workflow, labels, status, started_at, cancel <> 'none', pause_at IS NOT NULL, {IS_RETRYING},
+attempt = 0 AND coalesce(wake_at, retry_at) IS NOT NULL"""
+"""The run ``r`` in the order of the fields of `Outline`."""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
   JOIN journal started ON started.run = r.key AND started.number = 1
@@ -100,6 +103,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
         "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
         "{in_past_chapter}": IN_PAST_CHAPTER,
         "{ready_since}": _READY_SINCE,
+        "{outline}": _OUTLINE,
         "{is_retrying}": IS_RETRYING,
         "{is_unpaused_child}": _IS_UNPAUSED_CHILD,
         "{deaths}": DEATHS,
@@ -123,7 +127,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
     queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
     queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
-    queries |= read_queries("_store", "timeouts.sql")
+    queries |= read_queries("_store", "timeouts.sql") | read_queries("_store", "outlines.sql")
     queries |= read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):

@@ -1,11 +1,11 @@
-"""Finds a run or a request by its id, or by a unique prefix of it."""
+"""Finds a run or a request by its id, or by a unique prefix of it; a run also by its short id."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
 from osprotocol._engine.views.snapshots import wire_request
-from osprotocol._foundation.ids import typed_id
+from osprotocol._foundation.ids import id_ending, typed_id
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import RUN_KEY
@@ -16,7 +16,9 @@ Find = Callable[[Reader, str], RunState]
 
 
 def find_run(reader: Reader, run_id: str) -> RunState:
-    """Return the run with that id or prefix.
+    """Return the run with that id, prefix or short id. A prefix comes first.
+
+    A short id reads all ids, so keep it off the event loop. An index of their ends would slow every start.
 
     Raises:
         RunNotFoundError, AmbiguousRunIdError: nothing matches, or several do.
@@ -24,6 +26,8 @@ def find_run(reader: Reader, run_id: str) -> RunState:
     found = reader.find(run_id)
     if found is None and run_id:
         matches = tuple(match for (match,) in reader.rows("find_ids", (run_id,)))
+        if not matches and (ending := id_ending(run_id)):
+            matches = tuple(sorted(match for (match,) in reader.rows("find_ids_by_ending", (ending,))))
         if len(matches) > 1:
             raise AmbiguousRunIdError(run_id, matches)
         found = reader.find(matches[0]) if matches else None

@@ -109,7 +109,8 @@ ORDER BY number;
 SELECT number, at, type, status, position, name, started_at,
        CASE WHEN type IN ('run.started', 'run.continued', 'run.completed', 'step.completed', 'request.completed',
          'request.changed', 'value.recorded', 'state.published', 'call.answered', 'patch.taken') THEN NULL
-            WHEN type = 'child.completed' AND json_valid(value) THEN json_object('status', value ->> '$.status')
+            WHEN type = 'child.completed' AND json_valid(value)
+              THEN json_object('status', value ->> '$.status', 'runId', value ->> '$.runId')
             ELSE value END, title
 FROM journal WHERE run = ? AND number > ? ORDER BY number LIMIT ?;
 
@@ -194,6 +195,9 @@ AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key L
 -- These three take the keys of runs as a JSON list.
 -- name: ids_of_runs
 SELECT key, id FROM runs WHERE key IN (SELECT value FROM json_each(?));
+
+-- name: outlines_of_runs
+SELECT {outline} FROM runs r WHERE id IN (SELECT value FROM json_each(?));
 
 -- name: open_questions_of_runs
 SELECT run, key, revision, approvers, rules, kind FROM requests

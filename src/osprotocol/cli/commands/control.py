@@ -9,7 +9,7 @@ import typer
 
 from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING, Selector, reject_empty, rejected, steer
 from osprotocol._client.engine_access import engine_of
-from osprotocol._foundation.ids import RUN_ID_CHARACTERS, typed_id
+from osprotocol._foundation.ids import RUN_ID_CHARACTERS, id_ending, typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol.cli.commands.requests import By, Reason
 from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended
@@ -202,8 +202,9 @@ async def _steer(session: Session, runs: Sequence[str] | None, run_filter: RunFi
 
 
 async def _full_id(client: Client, run: str) -> str:
+    is_whole = len(run) >= RUN_ID_CHARACTERS and not id_ending(typed_id(run))
     try:
-        return typed_id(run) if len(run) >= RUN_ID_CHARACTERS else (await client.get(run)).id
+        return typed_id(run) if is_whole else (await client.get(run)).id
     except OSProtocolError:
         return run  # the action reports it
 

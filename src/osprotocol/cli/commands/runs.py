@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
@@ -13,6 +14,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._text.changes import changes_of, summary
+from osprotocol._text.outlines import UNFINISHED, Outline, count_activities
 from osprotocol._text.status import (
     awaited,
     error_line,
@@ -47,9 +49,10 @@ from osprotocol.cli.output import (
 )
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
+from osprotocol.cli.started_runs import StartedRuns, read_started_runs
 from osprotocol.cli.values import moment
 from osprotocol.client import Client, filter_of
-from osprotocol.engine import Engine
+from osprotocol.engine import Engine, Filter
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError
 from osprotocol.execution import Execution
 from osprotocol.protocol._wire import Wire
@@ -61,8 +64,9 @@ from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _POLL_INTERVAL_S = 0.2
 _EXCERPT_CHARACTERS = 48
+_LISTED_CHILDREN = 5
 
-RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, or its first characters.")]
+RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, whole or shortened.")]
 FailureId = Annotated[
     str | None,
     typer.Option("--failure", metavar="ID", help="Only runs that failed for this reason; see 'osp failures'."),
@@ -103,9 +107,31 @@ async def list_runs(
     async with session.connect() as client:
         if parent is not None:
             chosen["parent"] = (await client.get(parent)).id
-        runs, has_more = await _fetch_runs(client, chosen, None if everything else limit)
+        run_filter = filter_of(**chosen)
+        runs, has_more = await _fetch_runs(client, run_filter, None if everything else limit)
+        hides_children = has_more and _is_overview(session, run_filter) and any(run.parent_id for run in runs)
+        if hides_children:  # they would crowd out their parents
+            runs, has_more = await _fetch_runs(client, replace(run_filter, children=False), limit)
+    _write_runs(session, runs, is_search=bool(arguments))
+    if session.json:
+        return
+    if arguments and not (since or ended_since):
+        say("searched the last 24 hours; widen that with --since, such as --since 30d")
+    if hides_children:
+        say("child runs are left out; use --parent RUN or --all")
+    if has_more:
+        say("more runs exist; use --limit or --all")
+
+
+def _is_overview(session: Session, run_filter: Filter) -> bool:
+    """Return whether a person, not a script, lists runs without looking for particular ones."""
+    is_unfiltered = replace(run_filter, started_after=None) == filter_of()
+    return is_unfiltered and on_terminal() and not session.json
+
+
+def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: bool) -> None:
     has_titles = not on_terminal() or any(map(own_title, runs))
-    has_excerpts = bool(arguments) or (on_terminal() and any(run.excerpt for run in runs))  # scripts count columns
+    has_excerpts = is_search or (on_terminal() and any(run.excerpt for run in runs))  # scripts count columns
 
     def row(run: RunSnapshot) -> tuple[object, ...]:
         progress = progress_text(run.progress).strip()
@@ -125,10 +151,6 @@ async def list_runs(
         *(["ARGUMENTS"] * has_excerpts),
     )
     session.write_list(runs, columns, row, "no runs")
-    if arguments and not (since or ended_since or session.json):
-        say("searched the last 24 hours; widen that with --since, such as --since 30d")
-    if has_more and not session.json:
-        say("more runs exist; use --limit or --all")
 
 
 def ended(failure: str | None, since: str | None) -> dict[str, Any]:
@@ -137,13 +159,13 @@ def ended(failure: str | None, since: str | None) -> dict[str, Any]:
     return {name: value for name, value in entries.items() if value is not None}
 
 
-async def _fetch_runs(client: Client, run_filter: RunFilter, limit: int | None) -> tuple[list[RunSnapshot], bool]:
+async def _fetch_runs(client: Client, run_filter: Filter, limit: int | None) -> tuple[list[RunSnapshot], bool]:
     runs: list[RunSnapshot] = []
     cursor: str | None = None
     while True:
         size = limits.PAGE_SIZE if limit is None else min(limit - len(runs), limits.PAGE_SIZE)
         # Not `client.runs`, which would take these real times for frozen ones.
-        page = await engine_of(client).list_runs(filter_of(**run_filter), size, cursor)
+        page = await engine_of(client).list_runs(run_filter, size, cursor)
         runs += page.items
         cursor = page.next_cursor
         if cursor is None or len(runs) == limit:
@@ -174,7 +196,7 @@ async def find(client: Client, id: str) -> tuple[Execution[Any], Request | None]
 @command("show")
 async def show(
     session: Session,
-    id: Annotated[str, typer.Argument(metavar="RUN|REQUEST", help="Id of a run or request, or its first characters.")],
+    id: Annotated[str, typer.Argument(metavar="RUN|REQUEST", help="Id of a run or request, whole or shortened.")],
     value: Annotated[
         str | None,
         typer.Option(
@@ -192,11 +214,7 @@ async def show(
     async with session.connect() as client:
         execution, request = await find(client, id)
         if request is not None:
-            if value is not None:
-                found = await _full_answer(execution, request, value)
-                write(to_json(found)) if session.json else write_value(found)
-            else:
-                write(to_json(request)) if session.json else _write_request(request)
+            await _show_request(session, execution, request, value)
             return
         engine = engine_of(client)
         if value is not None:
@@ -206,42 +224,62 @@ async def show(
         run = execution.snapshot
         steps = await (execution.steps() if session.json else engine.steps(execution.id))
         run_input, large_input, chapter = await _chapter_input(engine, run)
-        result, large = None, None
-        if run.status is RunStatus.COMPLETED:
-            if execution._value is None:
-                await execution.result  # raises the reason why the result is missing
-            result, large = preview(execution._value)
-            if session.json and large is not None and large.size <= WHOLE_BYTES:
-                result = await execution.read_value(large)
+        result, large = await _shown_result(session, execution) if run.status is RunStatus.COMPLETED else (None, None)
+        if session.json:
+            children = (await client.runs(parent=run.id, limit=limits.PAGE_SIZE)).items
+            parts: dict[str, Sequence[Wire]] = {"requests": execution.requests, "steps": steps, "children": children}
+            lists = {name: [item.to_wire() for item in items] for name, items in parts.items()}
+            sizes = {"inputLarge": large_input and large_input.to_wire(), "large": large and large.to_wire()}
+            write(to_json({**run.to_wire(), "input": run_input, "result": result, **sizes, **lists}))
+            return
         requests = execution.requests
-        children = (await client.runs(parent=run.id, limit=limits.PAGE_SIZE)).items
-    if session.json:
-        parts: dict[str, Sequence[Wire]] = {"requests": requests, "steps": steps, "children": children}
-        lists = {name: [one.to_wire() for one in items] for name, items in parts.items()}
-        sizes = {"inputLarge": large_input and large_input.to_wire(), "large": large and large.to_wire()}
-        write(to_json({**run.to_wire(), "input": run_input, "result": result, **sizes, **lists}))
-        return
-    _write_run(run, run_input, children, chapter)
+        started = await read_started_runs(engine, run, steps)
+    _write_run(run, run_input, _children_text(run, steps, started), chapter)
+    _write_open_requests(requests)
+    _write_steps(run, steps, started)
+    if result is not None:
+        write("Result:\n" + pretty(result))
+    large_by_name = {"input": large_input, "result": large, **{step.key: step.large for step in steps}}
+    for name, large_value in large_by_name.items():
+        _report_truncation(run.id, name, large_value)
+
+
+async def _show_request(session: Session, execution: Execution[Any], request: Request, value: str | None) -> None:
+    if value is not None:
+        found = await _full_answer(execution, request, value)
+        write(to_json(found)) if session.json else write_value(found)
+    else:
+        write(to_json(request)) if session.json else _write_request(request)
+
+
+async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[Any, LargeValue | None]:
+    """Return the result of a completed run or its preview, and its large-value reference."""
+    if execution._value is None:
+        await execution.result  # raises the reason why the result is missing
+    result, large = preview(execution._value)
+    if session.json and large is not None and large.size <= WHOLE_BYTES:
+        result = await execution.read_value(large)
+    return result, large
+
+
+def _write_open_requests(requests: Sequence[Request]) -> None:
     for open_request in requests:
         line = f"  {open_request.id}  {open_request.kind}: {short(open_request.prompt)}"
         line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(open_request)) else ""
         line += clean(starters_text(open_request.started_by, ", started by "))
         line += f"\n  {clean(note_of(open_request))}" if open_request.message else ""
         write("Open request:\n" + line)
+
+
+def _write_steps(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> None:
     if steps:
         write("Steps:")
-        write_table(
-            ("KEY", "KIND", "NAME", "STATUS", "ATTEMPTS", "TOOK", "RESULT"), [_step_row(one) for one in steps], ""
-        )
+        rows = [_step_row(step, started.outline_by_key.get(step.key)) for step in steps]
+        write_table(("KEY", "KIND", "NAME", "STATUS", "ATTEMPTS", "TOOK", "RESULT"), rows, "")
     failed_at = run.error and run.error.details.get("position")
     for step in steps:
         if step.key == failed_at and step.arguments:
             write(f"Arguments of {clean(step.name)}:\n" + pretty(step.arguments))
-    if result is not None:
-        write("Result:\n" + pretty(result))
-    large_by_name = {"input": large_input, "result": large, **{step.key: step.large for step in steps}}
-    for name, one in large_by_name.items():
-        _report_truncation(run.id, name, one)
 
 
 def _report_truncation(id: str, name: str, large: LargeValue | None) -> None:
@@ -291,7 +329,25 @@ async def _full_value(engine: Engine, execution: Execution[Any], name: str) -> A
     return value if large is None else await execution.read_value(large)
 
 
-def _step_row(step: StepRecord) -> tuple[object, ...]:
+def _step_status(step: StepRecord, run: Outline | None) -> str:
+    """Return the status of a step, or what the run that it started is doing."""
+    if run is not None:
+        return run.activity
+    return UNFINISHED if step.kind == "child" and step.status == "running" else step.status
+
+
+def _children_text(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> str:
+    """Return the ids of a run's children. If they are many, a person gets counts instead."""
+    if len(started.child_ids) <= _LISTED_CHILDREN or not on_terminal():
+        return ", ".join(started.child_ids)
+    children = (step for step in steps if step.kind == "child")
+    counts = count_activities(_step_status(step, started.outline_by_key.get(step.key)) for step in children)
+    summary = ", ".join(f"{number:,} {activity}" for activity, number in counts.items())
+    advice = f"see 'osp list --parent {run.id}'"
+    return f"{summary}; {advice}" if summary else advice
+
+
+def _step_row(step: StepRecord, run: Outline | None) -> tuple[object, ...]:
     took = ""
     if step.started_at is not None and (step.ended_at is not None or step.status == "running"):
         took = duration(step.ended_at - step.started_at if step.ended_at else so_far(step.started_at))
@@ -300,11 +356,12 @@ def _step_row(step: StepRecord) -> tuple[object, ...]:
     )  # fmt: skip
     if step.progress is not None:
         outcome = progress_text(step.progress).strip()
-    name = f"{step.name}: {step.title}" if step.title else step.name
-    return step.key, step.kind, name, step.status, step.attempts, took, short(outcome)
+    title = step.title if run is None else run.title
+    name = f"{step.name}: {title}" if title else step.name
+    return step.key, step.kind, name, _step_status(step, run), step.attempts, took, short(outcome)
 
 
-def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], chapter: str | None) -> None:
+def _write_run(run: RunSnapshot, value: Any, children: str, chapter: str | None) -> None:
     origin = f"{run.origin.kind} of {run.origin.run_id}" if run.origin else None
     if run.origin and run.origin.after_step:
         origin = f"{origin} after {run.origin.after_step}"
@@ -330,7 +387,7 @@ def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], 
             "Origin": origin,
             "Continued as": run.successor,
             "Parent": run.parent_id,
-            "Children": ", ".join(child.id for child in children),
+            "Children": children,
             "Queue": run.queue,
             "Worker": run.worker,
             "Created": instant(run.created_at),

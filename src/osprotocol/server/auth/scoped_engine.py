@@ -18,12 +18,13 @@ from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.failures import histogram
 from osprotocol._engine.views.lookup import find_each, find_run
+from osprotocol._engine.views.outlines import outlines_of, unfinished_children
 from osprotocol._engine.views.parts import PartsReader
 from osprotocol._engine.views.snapshots import StoredUpdate, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
-from osprotocol._foundation.ids import check_id, typed_id
+from osprotocol._foundation.ids import check_id, check_run_reference, typed_id
 from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.state import RunState
@@ -31,6 +32,7 @@ from osprotocol._services.incidents.incident import Incident
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import take_survey
 from osprotocol._store.reader import Reader
+from osprotocol._text.outlines import Outline
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
 from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
 from osprotocol.engine import Engine, EventHead, Filter, Listener, RequestFilter, Update
@@ -125,7 +127,7 @@ class ScopedEngine:
         Raises:
             RunNotFoundError: the run does not exist or is hidden from the principal.
         """
-        run_id = check_id(typed_id(run_id))
+        run_id = check_run_reference(run_id)
         try:
             update = await self._engine.get(run_id)
         except AmbiguousRunIdError:
@@ -157,7 +159,7 @@ class ScopedEngine:
 
     async def state(self, run_id: str) -> bytes:
         """Return what a visible run has published, redacted."""
-        run_id = check_id(typed_id(run_id)) if self._who.workflows is None else (await self.get(run_id)).run_id
+        run_id = check_run_reference(run_id) if self._who.workflows is None else (await self.get(run_id)).run_id
         data = await self._engine.state(run_id)
         return redact_json(data, fully=self._fully)
 
@@ -344,9 +346,23 @@ class ScopedEngine:
         runs = await self._engine.readers.read(read)
         return {name: redact_model(await self._scope.run(run), fully=self._fully) for name, run in runs.items()}
 
+    async def outlines(self, run_ids: Sequence[str]) -> dict[str, Outline]:
+        """Return the outlines of those of some runs that are visible, by id, with their titles redacted."""
+        found = await self._engine.readers.read(lambda reader: outlines_of(reader, run_ids)) if run_ids else []
+        return {outline.id: outline for outline in self._visible_outlines(found)}
+
+    async def unfinished_children(self, run_id: str, limit: int) -> tuple[list[Outline], bool]:
+        """Return the visible ones among a run's oldest unfinished children, and whether it has more than `limit`."""
+        found = await self._engine.readers.read(lambda reader: unfinished_children(reader, run_id, limit + 1))
+        return self._visible_outlines(found[:limit]), len(found) > limit
+
+    def _visible_outlines(self, outlines: Sequence[Outline]) -> list[Outline]:
+        visible = (outline for outline in outlines if self._who.sees(outline.workflow))
+        return [outline._replace(title=redact_text(outline.title, fully=self._fully)) for outline in visible]
+
     def _find_visible(self, reader: Reader, run_id: str) -> RunState:
         try:
-            state = find_run(reader, check_id(run_id))
+            state = find_run(reader, check_run_reference(run_id))
             if self._who.sees(state.workflow):
                 return state
         except AmbiguousRunIdError:  # it would name hidden runs

@@ -15,10 +15,12 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 import osprotocol
 from osprotocol._foundation.clock import from_datetime, to_datetime, to_iso
+from osprotocol._foundation.ids import short_id
 from osprotocol._foundation.invisible import mark_invisible
 from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
+from osprotocol._text.outlines import STATUS_BY_ACTIVITY
 from osprotocol._text.status import approvals_of, error_line, error_text, note_of, on_expiry, status_words
 from osprotocol._values.redaction import redact
 from osprotocol.errors import OSProtocolError, _prices
@@ -135,6 +137,8 @@ environment.globals.update(
     error_line=error_line,
     pauses_in=pauses_in,
     status_words=status_words,
+    short_id=short_id,
+    status_by_activity=STATUS_BY_ACTIVITY,
     approvals_of=approvals_of,
     note_of=note_of,
     prices=_prices,

@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from starlette.datastructures import QueryParams
 
 from osprotocol._foundation.clock import from_datetime, to_datetime, to_iso
+from osprotocol._foundation.ids import id_ending, typed_id
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
@@ -72,7 +73,7 @@ def selected(asked: QueryParams, now: datetime) -> Filter:
         [one for one in asked.getlist("status") if one] or None,
         given["workflow"] or None,
         [one.strip() for one in asked.getlist("label") if one.strip()] or None,
-        given["text"] or None,
+        _searched(given["text"]),
         parent=given["parent"] or None,
         failure=given["failure"] or None,
         arguments=given["arguments"] or None,
@@ -130,6 +131,11 @@ def _beginning(name: str, given: dict[str, str], now: datetime) -> datetime | No
     if given[name] and given[name] not in PERIODS:
         raise InvalidOptionError(name, f"must be one of {', '.join(PERIODS)}")
     return now - PERIODS[given[name]].length if given[name] else None
+
+
+def _searched(text: str) -> str | None:
+    """Return the text to search for. The dots of a short id are not part of the id."""
+    return id_ending(typed_id(text)) or text or None
 
 
 def _moment(name: str, given: dict[str, str]) -> datetime | None:

@@ -60,3 +60,26 @@ def test_labels_name_hours_or_days(hours: float, label: str) -> None:
     page = drawn('chart(drawn, "x")', chart(columns(*[{"completed": 1}] * 48, hours=hours)))
     labels = re.findall(r"<text[^>]*>([^<]*)</text>", page)
     assert (labels[0], labels[-1], len(labels)) == (label, "now", 5)
+
+
+@pytest.mark.parametrize(
+    ("runs", "top", "middle"), [(1, "2", "1"), (7, "8", "4"), (19, "20", "10"), (2_300, "3,000", "1,500")]
+)
+def test_the_scale_has_round_whole_numbers(runs: int, top: str, middle: str) -> None:
+    page = drawn('chart(drawn, "x")', chart(columns({"completed": runs})))
+    assert f"<span>{top}</span><span>{middle}</span><span>0</span>" in page
+
+
+def test_a_column_is_as_tall_as_the_scale_says() -> None:
+    made = chart(columns({"completed": 3, "failed": 1}, {"completed": 7}), height=80)
+    assert [column.parts[-1].top for column in made.columns] == [40, 10]
+
+
+def test_a_scale_of_durations_has_their_unit() -> None:
+    assert chart(columns({"in-progress": 200_000}), shows_medians=True).scale == ("4 min", "2 min", "0")
+
+
+def test_the_legend_counts_each_status_that_is_drawn() -> None:
+    made = chart(columns({"completed": 7, "cancelled": 0, "failed": 1}, {"completed": 2}))
+    legend = re.sub(r"<[^>]+>", "", drawn('chart(drawn, "x")', made).partition('"chart-legend">')[2])
+    assert legend == "9 completed 1 failed 1 h per column"

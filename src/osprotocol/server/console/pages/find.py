@@ -11,6 +11,7 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse
 
 from osprotocol._foundation import limits
+from osprotocol._foundation.ids import id_ending, typed_id
 from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -78,11 +79,12 @@ async def find_page(
 
 async def _runs(here: ScopedState, text: str) -> list[RunSnapshot] | None:
     """The newest runs that fit, found as in the list of runs; None if that takes too long."""
+    ending = id_ending(typed_id(text))
     with suppress(OSProtocolError):
         run = (await here.engine.get(text)).read()
-        if run.id == text:
+        if run.id == text or (ending and run.id.endswith(ending)):
             return [run]
-    return await _search(here, Filter(text=text))
+    return await _search(here, Filter(text=ending or text))
 
 
 async def _search(here: ScopedState, chosen: Filter) -> list[RunSnapshot] | None:

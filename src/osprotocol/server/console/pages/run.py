@@ -9,6 +9,7 @@ from urllib.parse import quote
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
+from osprotocol._text.outlines import count_activities
 from osprotocol._values.json import decode
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import OSProtocolError
@@ -23,7 +24,7 @@ from osprotocol.server.console.requests.answering import answered_last, question
 from osprotocol.server.console.routing import linker, page_router, see
 from osprotocol.server.console.summaries.failure import Failure, cause_of, failure_of
 from osprotocol.server.console.summaries.headline import headline
-from osprotocol.server.console.timelines.recent import recent_timeline
+from osprotocol.server.console.timelines.recent import LONG_EVENTS, recent_timeline
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
 from osprotocol.server.eligibility import answerable
 from osprotocol.server.http.prefix import url
@@ -33,6 +34,8 @@ router = page_router()
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 Action = Literal["pause", "resume", "cancel", "retry", "retry-now", "fork"]
+_COUNTED_CHILDREN = LONG_EVENTS
+"""As many as a timeline shows without being asked for more."""
 
 
 @router.get("/runs/{run_id}")
@@ -55,6 +58,7 @@ async def _page(
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history else "timeline"
     mine = await answerable(here, open_requests)
+    child_counts, has_uncounted_children = await _count_children(here, run, timeline)
     return await render(
         request,
         "run.html",
@@ -68,6 +72,8 @@ async def _page(
         headline=headline(run, open_requests, timeline, moment),
         failure=await _failure(here, run, timeline),
         alike=await _alike(here, run),
+        child_counts=child_counts,
+        has_uncounted_children=has_uncounted_children,
         published=decode(await here.engine.state(run.id)),
         clocks=clocks(timeline, moment),
         skipped=timeline.skipped,
@@ -105,6 +111,15 @@ async def _timeline(request: Request, here: ScopedState, run: RunSnapshot) -> Ti
         workflows=here.who.workflows,
     )
     return timeline
+
+
+async def _count_children(here: ScopedState, run: RunSnapshot, timeline: Timeline) -> tuple[dict[str, int], bool]:
+    """Return the number of unfinished child runs by activity, and whether there are too many to count all."""
+    may_have_children = timeline.skipped or any(bar.kind == "child" and not bar.outcome for bar in timeline.bars)
+    if run.status.is_final or not may_have_children:
+        return {}, False
+    children, has_more = await here.scoped.unfinished_children(run.id, _COUNTED_CHILDREN)
+    return count_activities(child.activity for child in children), has_more
 
 
 async def _failure(here: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:

@@ -97,6 +97,8 @@ async def _events(request: Request, here: ScopedState, run: RunSnapshot) -> dict
 
 async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
     query = request.query_params
+    outline_by_id = await here.scoped.outlines([bar.run_id for bar in timeline.bars if bar.run_id])
+    timeline = timeline.with_runs(outline_by_id)
     chosen, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
     selected = chosen or cause
     view = ViewOptions(
@@ -110,6 +112,7 @@ async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timel
             timeline, now(request), view, folded={"real": False, "cut": True}.get(query.get("scale", ""))
         ),
         "only": view.only,
+        "shows_unfinished_runs": not all(outline.has_ended for outline in outline_by_id.values()),
         "selected": selected,
         "is_chosen": chosen is not None,
         "detail": None if selected is None else await _detail(here, run, selected, is_cause=selected is cause),
@@ -128,7 +131,7 @@ async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bo
     if bar.is_request:
         with suppress(OSProtocolError):  # the request may belong to the run that this one was made from
             detail["request"] = await engine.find_request(bar.key)
-    elif bar.state == "failed" or (bar.kind == "child" and bar.outcome not in ("", "completed")):
+    elif bar.outcome == "failed" or (bar.kind == "child" and bar.outcome not in ("", "completed")):
         error = data.get("error") if bar.kind == "child" else data
         detail["error"] = error or {"type": "", "message": bar.outcome}
     elif bar.outcome == "completed" and "result" in data:

@@ -70,7 +70,9 @@ if ("watch" in main.dataset) setInterval(refreshSoon, 10000);
 onEvents((events) => {
   const { live, run } = main.dataset;
   const isOurs = live === "all" || (live === "run" && (!events.length || events.some(({ runId }) => runId === run)));
-  if (isOurs) refreshSoon();
+  // A child that leaves the queue adds no event to its parent.
+  const mayBeOfChild = find("[data-other-runs]") && events.some(({ type }) => type !== "step.completed");
+  if (isOurs || mayBeOfChild) refreshSoon();
   else if (asks(events)) badgeSoon();
 });
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal
 
-from osprotocol._text.format import count
+from osprotocol._text.format import count, duration
 from osprotocol.protocol.failures import Histogram
 
 _MIN_HEIGHT_PX = 2.0
@@ -15,6 +16,8 @@ _MIN_HEIGHT_PX = 2.0
 _MARGIN = 0.12
 """The margin on each side of a column, as a share of its width."""
 _LABELS = 4
+_ROUND_TENTHS = (10, 15, 20, 25, 30, 40, 50, 60, 80, 100)
+_UNITS_MS = (86_400_000, 3_600_000, 60_000, 1_000)
 _DAY_LABELS_AFTER = timedelta(days=3)
 """A chart that spans more than this is labelled with days instead of hours."""
 
@@ -69,12 +72,21 @@ class Chart:
     Attributes:
         labels: the times below the columns, with their positions in per cent.
         form: whether the labels show times or days.
+        scale: the values at the top, the middle and the floor; none if the chart is empty.
+        legend: what the color of each status means.
     """
 
     height: int
     columns: tuple[DrawnColumn, ...]
     labels: tuple[tuple[datetime, float], ...]
     form: Literal["time", "day"]
+    scale: tuple[str, ...]
+    legend: Mapping[str, str]
+
+    @property
+    def interval(self) -> timedelta | None:
+        """The time that a column covers; None without two columns."""
+        return self.columns[1].at - self.columns[0].at if len(self.columns) > 1 else None
 
 
 def columns_of(histogram: Histogram, url_for: Callable[[datetime, datetime], str]) -> list[Column]:
@@ -89,18 +101,19 @@ def columns_of(histogram: Histogram, url_for: Callable[[datetime, datetime], str
     ]
 
 
-def chart(columns: Sequence[Column], height: int = 72) -> Chart:
+def chart(columns: Sequence[Column], height: int = 72, *, shows_medians: bool = False) -> Chart:
     """Lay out columns that cover equal intervals, oldest first.
 
-    The tallest column reaches the top. Each part is at least two pixels tall, and an empty column keeps its position.
+    The scale ends at a round value. Each part is at least two pixels tall, and an empty column keeps its position.
 
     Args:
         columns: the columns to draw.
-        height: the height of the tallest column, in pixels.
+        height: the height of the scale, in pixels.
+        shows_medians: whether the values are median milliseconds, instead of numbers of runs.
     """
-    max_runs = max((sum(column.runs.values()) for column in columns), default=0)
-    max_parts = max((sum(map(bool, column.runs.values())) for column in columns), default=0)
-    scale = (height - _MIN_HEIGHT_PX * max_parts) / max_runs if max_runs else 0.0
+    tallest = max((sum(column.runs.values()) for column in columns), default=0)
+    middle = _round_middle(tallest, _UNITS_MS if shows_medians else ())
+    scale = height / (2 * middle)
     width = 100 / max(1, len(columns))
     drawn = tuple(
         _lay_out_column(column, number * width, width, height, scale) for number, column in enumerate(columns)
@@ -108,14 +121,33 @@ def chart(columns: Sequence[Column], height: int = 72) -> Chart:
     step = max(1, len(columns) // _LABELS)
     labels = tuple((column.at, column.left) for column in drawn[: step * _LABELS : step])
     is_long = bool(columns) and columns[-1].at - columns[0].at > _DAY_LABELS_AFTER
-    return Chart(height, drawn, labels, "day" if is_long else "time")
+    marks = [duration(value) if shows_medians else f"{value:,}" for value in (2 * middle, middle)]
+    legend = _legend(columns, shows_medians=shows_medians)
+    return Chart(height, drawn, labels, "day" if is_long else "time", (*marks, "0") if tallest else (), legend)
+
+
+def _round_middle(tallest: int, units: Sequence[int]) -> int:
+    """Return the least round value that is at least half the tallest, in the largest unit that fits."""
+    half = max(1, tallest / 2)
+    unit = next((unit for unit in units if unit <= half), 1)
+    magnitude: int = 10 ** (len(str(int(half / unit))) - 1)
+    values = (tenths * magnitude // 10 * unit for tenths in _ROUND_TENTHS)
+    return next(value for value in values if value >= half)
+
+
+def _legend(columns: Sequence[Column], *, shows_medians: bool) -> dict[str, str]:
+    totals = Counter[str]()
+    for column in columns:
+        totals.update(column.runs)
+    drawn = {status: total for status, total in totals.items() if total}
+    return {status: "median duration" if shows_medians else f"{total:,} {status}" for status, total in drawn.items()}
 
 
 def _lay_out_column(column: Column, left: float, width: float, height: int, scale: float) -> DrawnColumn:
     top, parts = float(height), list[Part]()
     for status, number in column.runs.items():
         if number:
-            part_height = _MIN_HEIGHT_PX + number * scale
+            part_height = max(_MIN_HEIGHT_PX, number * scale)
             top -= part_height
             parts.append(Part(status, top, part_height))
     label = ", ".join(f"{number:,} {status}" for status, number in column.runs.items() if number)

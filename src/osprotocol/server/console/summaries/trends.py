@@ -60,7 +60,7 @@ def trends_of(history: History, now: datetime, url_for: Callable[[str, datetime,
 
         medians = {ago: median(ago) for ago in hours}
         columns = [column(ago, "completed", 0 if ms is None else ms or 1, duration(ms)) for ago, ms in medians.items()]
-        return Timing(name, median(*_DAY_BEFORE), median(*_DAY), medians[0], chart(columns, height))
+        return Timing(name, median(*_DAY_BEFORE), median(*_DAY), medians[0], chart(columns, height, shows_medians=True))
 
     by_hour = {ago: [one for one in history.runs if one.hours_ago == ago] for ago in (*_DAY_BEFORE, *_DAY)}
     outcomes = []

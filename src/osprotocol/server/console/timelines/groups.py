@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from osprotocol._text.outlines import count_activities
 from osprotocol.server.console.timelines.timeline import Bar
 
 MAX_UNGROUPED = 5
@@ -20,6 +21,7 @@ ENTRIES = 100
 """The default number of rows and groups in a timeline."""
 MAX_ROWS = 5_000
 _URGENT = ("failed", "awaiting")
+_RANK_BY_STATE = {"in-progress": -2, "pending": -1}
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +68,11 @@ class Group:
         """The number of members without a row."""
         return len(self.bars) - len(self.shown)
 
+    @property
+    def activities(self) -> dict[str, int]:
+        """As `counts`, by activity and the most urgent first."""
+        return count_activities(bar.activity for bar in self.bars if not bar.is_superseded)
+
 
 def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], int]:
     """Return the rows and groups of a timeline in start order, and the number of earlier ones that are omitted.
@@ -100,18 +107,27 @@ def _started_at(entry: Bar | Group) -> datetime:
 
 
 def _group(bars: list[Bar], view: ViewOptions) -> Group:
-    states = [bar.state for bar in bars]
-    urgent = [bar for bar, state in zip(bars, states, strict=True) if state in _URGENT]
-    urgent.sort(key=lambda bar: bar.is_superseded)
+    urgent, others = _by_urgency(bars)
     shown, selected = urgent[:MEMBERS], view.selected
+    if any(bar.run and bar.title for bar in bars):  # a few titles say more than the name of their workflow
+        shown += others[:MAX_UNGROUPED]
     is_hidden = selected is not None and selected not in shown and selected in bars
     is_open = is_hidden or view.group == bars[0].key
     if is_open:
         limit = min(max(len(shown) + MEMBERS, view.rows if view.group == bars[0].key else 0), MAX_ROWS)
-        shown = [*urgent, *(bar for bar in bars if bar.state not in _URGENT)][:limit]
+        shown = [*urgent, *others][:limit]
         shown += [selected] if selected is not None and is_hidden and selected not in shown else []
-    counts = Counter(state for bar, state in zip(bars, states, strict=True) if not bar.is_superseded)
+    counts = Counter(bar.state for bar in bars if not bar.is_superseded)
     return Group(bars, shown, counts, is_open)
+
+
+def _by_urgency(bars: list[Bar]) -> tuple[list[Bar], list[Bar]]:
+    """Return the failed and awaiting members, and the others. Of those, running and then queued runs come first."""
+    urgent = [bar for bar in bars if bar.state in _URGENT]
+    urgent.sort(key=lambda bar: bar.is_superseded)
+    others = [bar for bar in bars if bar.state not in _URGENT]
+    others.sort(key=lambda bar: _RANK_BY_STATE.get(bar.state, 0) if bar.run else 0)
+    return urgent, others
 
 
 def _newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) -> tuple[list[Bar | Group], int]:

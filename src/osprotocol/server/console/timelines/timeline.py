@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping
+from copy import copy
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
+from osprotocol._text.outlines import STATUS_BY_ACTIVITY, UNFINISHED, Outline
 from osprotocol.engine import EventHead
 from osprotocol.protocol.events import STEPS_OVER, Event
 from osprotocol.protocol.snapshot import ExecutionProgress
@@ -52,6 +54,7 @@ class Bar:
         progress: the progress that a running step reports.
         title: the step's title, if its function provides one.
         arguments: the arguments of a failed step.
+        run: the run `run_id` as it is now; see `Timeline.with_runs`.
     """
 
     key: str
@@ -73,6 +76,7 @@ class Bar:
     progress: ExecutionProgress | None = None
     title: str | None = None
     arguments: dict[str, Any] | None = None
+    run: Outline | None = None
 
     @property
     def is_request(self) -> bool:
@@ -85,11 +89,25 @@ class Bar:
         return f"{self.key}@{self.attempt}" if self.is_superseded else self.key
 
     @property
+    def activity(self) -> str:
+        """What the operation, or the run that it started, is doing; or how it ended."""
+        if self.run is not None:
+            return self.run.activity
+        if self.ended_at is not None:
+            return _STATE_BY_OUTCOME.get(self.outcome, "cancelled")
+        if self.kind == "child":
+            return UNFINISHED
+        return "waiting" if self.is_request else "running"
+
+    @property
     def state(self) -> str:
         """The bar's state, expressed as the matching run status."""
-        if self.ended_at is None:
-            return "awaiting" if self.is_request else "in-progress"
-        return _STATE_BY_OUTCOME.get(self.outcome, "cancelled")
+        return STATUS_BY_ACTIVITY[self.activity]
+
+    @property
+    def status_word(self) -> str:
+        """As `activity`, with the exact outcome of an operation, such as ``approved``."""
+        return self.outcome if self.outcome and self.run is None else self.activity
 
     @property
     def caption(self) -> str:
@@ -166,6 +184,20 @@ class Timeline:
         if self._rows is None:
             self._rows = sorted(self.bars, key=lambda bar: bar.started_at)
         return self._rows
+
+    def with_runs(self, outline_by_id: Mapping[str, Outline]) -> Timeline:
+        """Return a copy for one page, whose bars know their runs. Timelines are cached, and those runs change."""
+
+        def with_run(bar: Bar) -> Bar:
+            run = outline_by_id.get(bar.run_id or "")
+            return bar if run is None else replace(bar, run=run, title=run.title or None)
+
+        if not outline_by_id:
+            return self
+        shown = copy(self)
+        shown.bars = [with_run(bar) for bar in self.bars]
+        shown._rows = None
+        return shown
 
     def find(self, url_key: str) -> Bar | None:
         """Return the bar with this URL key, or the latest with this key. A request also matches by its position."""
@@ -309,7 +341,8 @@ class Timeline:
         self.running_steps.pop(key, None)
         bar.event = event.number
         bar.title = data.get("title")
-        bar.run_id = data.get("runId") if phase == "started" else bar.run_id
+        if phase == "started" or kind == "child":  # the end of a long run may lack a child's start
+            bar.run_id = data.get("runId") or bar.run_id
         if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
         if phase == "retrying":

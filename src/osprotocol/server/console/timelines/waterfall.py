@@ -210,6 +210,8 @@ def _style(bar: Bar) -> str:
 
 def _row(bar: Bar, scale: Scale) -> Row:
     style, state = _style(bar), bar.state
+    if bar.kind == "child" and bar.run is not None:
+        return Row(bar, _child_pieces(bar, bar.run.started_at, scale))
     if bar.kind != "step" or not bar.failures:
         return Row(bar, [scale.piece(bar.started_at, bar.ended_at, style, state=state)])
     last = bar.last_try_at or bar.failures[-1].at
@@ -219,9 +221,19 @@ def _row(bar: Bar, scale: Scale) -> Row:
     return Row(bar, pieces, [scale.at(failed.at) for failed in bar.failures])
 
 
+def _child_pieces(bar: Bar, began_at: datetime | None, scale: Scale) -> list[Piece]:
+    """Return a line for the time that a child run was queued, and a bar from when it began."""
+    if began_at is None:
+        return [scale.piece(bar.started_at, bar.ended_at, "delay")]
+    work = scale.piece(max(began_at, bar.started_at), bar.ended_at, "child", state=bar.state)
+    return [scale.piece(bar.started_at, began_at, "delay"), work] if began_at > bar.started_at else [work]
+
+
 def _group_row(group: Group, scale: Scale, until: datetime) -> Row:
     """Return a group's row: the intervals that its members cover, with a tick where one failed."""
     style, stretches = _style(group.bars[0]), _merged_intervals(group.bars, scale.gap, until)
+    is_all_queued = style == "child" and all(bar.run and bar.run.started_at is None for bar in group.bars)
+    style = "delay" if is_all_queued else style
     pieces = [scale.piece(started, ended, style, state="completed") for started, ended in stretches]
     failed = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
     members = [_row(bar, scale) for bar in group.shown]

@@ -1,0 +1,34 @@
+"""The outlines of many runs in one query. Their snapshots would take several queries for each."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from osprotocol._lifecycle.snapshot import readable_moment
+from osprotocol._lifecycle.state import TITLE
+from osprotocol._store.interface import Reader
+from osprotocol._text.outlines import Outline
+from osprotocol._values.json import decode_or, encode
+
+
+def outlines_of(reader: Reader, run_ids: Sequence[str]) -> list[Outline]:
+    """Return the outlines of those of some runs that exist."""
+    return [_outline(row) for row in reader.rows_for_display("outlines_of_runs", (encode(run_ids),))]
+
+
+def unfinished_children(reader: Reader, run_id: str, limit: int) -> list[Outline]:
+    """Return the outlines of a run's oldest unfinished children."""
+    return [_outline(row) for row in reader.rows_for_display("outlines_of_unfinished_children", (run_id, limit))]
+
+
+def newest_child_ids(reader: Reader, run_id: str, limit: int) -> list[str]:
+    """Return the ids of a run's children, newest first."""
+    return [child_id for (child_id,) in reader.rows_for_display("newest_child_ids", (run_id, limit))]
+
+
+def _outline(row: tuple[Any, ...]) -> Outline:
+    run_id, workflow, labels, status, started_at, *facts = row
+    title = str(decode_or(labels, dict, {}).get(TITLE, ""))
+    started = None if started_at is None else readable_moment(started_at)
+    return Outline(run_id, workflow, title, status, started, *map(bool, facts))

@@ -1,0 +1,124 @@
+"""Reads the runs that a run's steps started, for `osp show`, in a bounded number of queries or requests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from osprotocol._foundation import limits
+from osprotocol._lifecycle.state import START_STEP
+from osprotocol._text.outlines import Outline
+from osprotocol._text.status import own_pause
+from osprotocol.cli.interactive.display import own_title
+from osprotocol.engine import Engine, EventHead, Filter
+from osprotocol.errors import RunNotFoundError
+from osprotocol.protocol.events import StepRecord
+from osprotocol.protocol.snapshot import RunSnapshot
+
+if TYPE_CHECKING:
+    from osprotocol._engine.engine import EmbeddedEngine
+
+# The HTTP API has only pages and single runs.
+_REMOTE_EVENTS = 5_000
+_REMOTE_CHILDREN = 1_000
+_REMOTE_SINGLE_RUNS = 25
+
+
+class StartedRuns(NamedTuple):
+    """The child runs of a run, and those of its `ctx.start`.
+
+    Attributes:
+        outline_by_key: by the key of their step. A run that is deleted, hidden or beyond a bound is missing.
+        child_ids: those of the newest page of children.
+    """
+
+    outline_by_key: dict[str, Outline]
+    child_ids: list[str]
+
+
+async def read_started_runs(engine: Engine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
+    """Return the runs that some steps of a run started, as they are now."""
+    from osprotocol._engine.engine import EmbeddedEngine  # slow to import, and most commands here do without it
+
+    if isinstance(engine, EmbeddedEngine):
+        return await _from_database(engine, run, steps)
+    return await _from_server(engine, run, steps)
+
+
+async def _from_database(engine: EmbeddedEngine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
+    from osprotocol._engine.views.outlines import newest_child_ids, outlines_of
+
+    heads = await engine.read_heads(run.id, run.chapter_event - 1, limits.NUMBER) if _has_children(steps) else []
+    id_by_key = _run_ids(steps, heads)
+    outlines = await engine.readers.read(lambda reader: outlines_of(reader, list(id_by_key.values())))
+    child_ids = await engine.readers.read(lambda reader: newest_child_ids(reader, run.id, limits.PAGE_SIZE))
+    return StartedRuns(_by_key(id_by_key, outlines), child_ids)
+
+
+async def _from_server(engine: Engine, run: RunSnapshot, steps: Sequence[StepRecord]) -> StartedRuns:
+    id_by_key = _run_ids(steps, await _last_heads(engine, run) if _has_children(steps) else [])
+    found = await _newest_children(engine, run)
+    child_ids = [child.id for child in found[: limits.PAGE_SIZE]]
+    listed = {child.id for child in found}
+    unlisted = [run_id for run_id in id_by_key.values() if run_id not in listed]
+    for run_id in unlisted[:_REMOTE_SINGLE_RUNS]:
+        with suppress(RunNotFoundError):  # it was deleted
+            found.append((await engine.get(run_id)).read())
+    return StartedRuns(_by_key(id_by_key, map(_outline_of, found)), child_ids)
+
+
+async def _last_heads(engine: Engine, run: RunSnapshot) -> list[EventHead]:
+    first = max(run.chapter_event - 1, run.event - _REMOTE_EVENTS)
+    heads: list[EventHead] = []
+    for after in range(first, run.event, limits.PAGE_SIZE):
+        heads += await engine.read_heads(run.id, after, limits.PAGE_SIZE)
+    return heads
+
+
+async def _newest_children(engine: Engine, run: RunSnapshot) -> list[RunSnapshot]:
+    children: list[RunSnapshot] = []
+    cursor = None
+    for _ in range(_REMOTE_CHILDREN // limits.PAGE_SIZE):
+        page = await engine.list_runs(Filter(parent_id=run.id), limits.PAGE_SIZE, cursor)
+        children += page.items
+        cursor = page.next_cursor
+        if cursor is None:
+            break
+    return children
+
+
+def _outline_of(run: RunSnapshot) -> Outline:
+    return Outline(
+        id=run.id,
+        workflow=run.workflow,
+        title=own_title(run),
+        status=run.status.value,
+        started_at=run.started_at,
+        is_cancelling=run.cancelling,
+        is_paused=own_pause(run) is not None,
+        is_retrying=run.retrying is not None,
+        is_scheduled=run.start_at is not None,
+    )
+
+
+def _has_children(steps: Sequence[StepRecord]) -> bool:
+    return any(step.kind == "child" for step in steps)
+
+
+def _run_ids(steps: Sequence[StepRecord], heads: Sequence[EventHead]) -> dict[str, str]:
+    """Return the id of the run that each step started, by its key. Unfinished steps come first."""
+    of_children = (head for head in heads if head.type in ("child.started", "child.completed"))
+    child_id_by_key = {head.key: head.data["runId"] for head in of_children if head.data.get("runId")}
+    id_by_key = {}
+    for step in sorted(steps, key=lambda step: step.ended_at is not None):
+        if step.kind == "child" and step.key in child_id_by_key:
+            id_by_key[step.key] = child_id_by_key[step.key]
+        elif step.name.startswith(START_STEP) and isinstance(step.result, str):
+            id_by_key[step.key] = step.result
+    return id_by_key
+
+
+def _by_key(id_by_key: dict[str, str], outlines: Iterable[Outline]) -> dict[str, Outline]:
+    outline_by_id = {outline.id: outline for outline in outlines}
+    return {key: outline_by_id[run_id] for key, run_id in id_by_key.items() if run_id in outline_by_id}
