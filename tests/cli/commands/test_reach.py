@@ -115,3 +115,11 @@ def test_problems_can_be_added_to_new_or_current_addresses(osp: Osp, mail: None)
     assert osp("reach", "ann", "--problems").out == "ann gets notifications and problems at mail=ann@example.org\n"
     assert osp("reach", "@ops", "phone=pager", "--problems", "--json").json["addresses"][0]["problems"] is True
     assert "has no address" in osp("reach", "@nobody", "--problems").err
+
+
+@pytest.mark.parametrize("flag", ["--problems", "--outcomes"])
+def test_a_new_address_says_which_subscription_it_ends(osp, mail, flag):
+    osp("user", "add", "ann", "--role", "operator")
+    osp("reach", "ann", "mail=old@example.org", flag)
+    assert "no longer" not in osp("reach", "ann", "mail=new@example.org", flag).err
+    assert f"repeat this command with {flag}\n" in osp("reach", "ann", "mail=newer@example.org").err

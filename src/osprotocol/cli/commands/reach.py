@@ -19,6 +19,8 @@ from osprotocol.protocol.reach import Reach, ReachTest
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
+_FLAG_BY_SUBSCRIPTION = {"results of runs": "--outcomes", "problems": "--problems"}
+
 
 @command("reach")
 async def reach(
@@ -58,23 +60,22 @@ async def reach(
 
     Each OSP_CHANNEL_... variable of 'osp serve' is a channel.
     """
-    if who is None and (outcomes or problems or remove or test):
+    if who is None and any((outcomes, problems, remove, test)):
         raise CommandError("name a user, a group or '*', such as 'osp reach ann --test'")
-    if (remove and addresses) or (outcomes and not addresses):
-        raise CommandError("--remove takes no addresses, and --outcomes needs one")
-    if remove and problems:
-        raise CommandError("--remove and --problems cannot be used together")
+    _check_flags(has_addresses=bool(addresses), outcomes=outcomes, problems=problems, remove=remove)
     async with session.services() as services:
         if who is None:
             found = await services.addresses.all()
             session.write_list(found, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'")
             return ExitCode.SUCCESS
+        earlier = await services.addresses.get(who)
         if addresses or remove:
             new_addresses = await read_addresses(services, addresses or (), outcomes=outcomes, problems=problems)
             await services.addresses.set(who, new_addresses, by=operating_system_user())
         elif problems:
             await _subscribe_to_problems(services, who)
         current = await services.addresses.get(who)
+        _report_ended_subscriptions(earlier, current)
         if test:
             return await _send_test(session, services, current, outgoing_proxy)
     where = ", ".join(map(address_text, current.addresses))
@@ -85,6 +86,21 @@ async def reach(
     if current.unconfirmed and not session.json:
         say(f"to vote in Slack, {current.owner} confirms {', '.join(current.unconfirmed)} at the first click there")
     return ExitCode.SUCCESS
+
+
+def _check_flags(*, has_addresses: bool, outcomes: bool, problems: bool, remove: bool) -> None:
+    if (remove and has_addresses) or (outcomes and not has_addresses):
+        raise CommandError("--remove takes no addresses, and --outcomes needs one")
+    if remove and problems:
+        raise CommandError("--remove and --problems cannot be used together")
+
+
+def _report_ended_subscriptions(earlier: Reach, current: Reach) -> None:
+    """New addresses replace the old ones together with their subscriptions, which is easy to overlook."""
+    ended = [name for name in _subscriptions(earlier) if name not in _subscriptions(current)]
+    if ended and current.addresses:
+        flags = " ".join(_FLAG_BY_SUBSCRIPTION[name] for name in ended)
+        say(f"{current.owner} no longer gets {listed(ended)}; to keep them, repeat this command with {flags}")
 
 
 async def _subscribe_to_problems(services: Services, who: str) -> None:
