@@ -66,3 +66,15 @@ async def test_a_client_may_be_closed_twice_at_the_same_time(tmp_path: Path) -> 
     await client.open()
     assert await (await client.start(doubled, 2)).result == 4
     await asyncio.gather(client.close(), client.close())
+
+
+@pytest.mark.parametrize("url", [None, "runs.db\r"], ids=["variable", "argument"])
+@pytest.mark.parametrize("existing", [None, "runs.db\r"], ids=["new", "made by an earlier release"])
+async def test_a_windows_line_end_in_the_address_creates_no_second_database(tmp_path, monkeypatch, url, existing):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("OSP_URL", "runs.db\r")
+    if existing:
+        (tmp_path / existing).touch()
+    async with osprotocol.connect(url):
+        pass
+    assert [name for name in ("runs.db", "runs.db\r") if (tmp_path / name).exists()] == [existing or "runs.db"]

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar, copy_context
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from osprotocol._foundation.urls import address_in_environment
 from osprotocol.errors import NoClientError
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ open_for_step: Callable[[], Awaitable[Engine]] | None = None
 
 def default_address() -> str | None:
     """Return where a client without a URL connects; None for the nearest database file."""
-    return (os.environ.get("OSP_URL") or None) if worker_target is None else worker_target.url
+    return address_in_environment() if worker_target is None else worker_target.url
 
 
 def prepare(client: object) -> None:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import re
+from functools import cache
 from typing import Any, Final
 
 from osprotocol.errors import InvalidOptionError
@@ -32,8 +34,36 @@ def text_of(url: Any) -> str:
     if not is_url(url):
         raise InvalidOptionError("url", f"must be a string, a path or an SQLAlchemy URL, not {type(url).__name__}")
     if isinstance(url, str | os.PathLike):
-        return os.fsdecode(url)
+        return without_line_end(os.fsdecode(url))
     return re.sub("^sqlite:", "sqlite+pysqlite:", url.render_as_string(hide_password=False))
+
+
+def without_line_end(address: str) -> str:
+    """Return an address without the carriage return that a shell keeps from a file with Windows line ends.
+
+    A file that an earlier release has created under such a name stays in use, since it holds runs.
+    """
+    trimmed = address.rstrip("\r\n")
+    if trimmed == address or is_server(address) or is_postgres(address):
+        return trimmed
+    if not os.path.exists(path := path_of(address)):
+        return trimmed
+    _warn_of_line_end(path)
+    return address
+
+
+@cache
+def _warn_of_line_end(path: str) -> None:
+    logging.getLogger("osprotocol").warning(
+        "the name of the database %r ends in a line break, so programs that omit it use another file; "
+        "stop all of them, and copy it to an unused name with 'osp backup'",
+        path,
+    )
+
+
+def address_in_environment() -> str | None:
+    """Return the address in ``OSP_URL``; None if that is unset or empty."""
+    return without_line_end(os.environ.get("OSP_URL", "")) or None
 
 
 def is_server(address: str) -> bool:

@@ -53,7 +53,7 @@ async def start_bridge(
     native = known_queues()
     show_warnings()
     options = {"concurrency": size, "max-tasks-per-child": recycle, "queues": ",".join(queues or ()) or None}
-    bridge = Bridge(app, name, target_of(session.url, None).url, dict(options))
+    bridge = Bridge(app, name, target_of(session.address, None).url, dict(options))
     await bridge.prepare()
     served = {*bridge.queues, *(() if queues else native & {DEFAULT_QUEUE})}
     names = sorted(one.name for one in known_workflows().values() if one.queue in served)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -12,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.platform import check_embedded
-from osprotocol._foundation.urls import is_postgres, is_server, path_of
+from osprotocol._foundation.urls import address_in_environment, is_postgres, is_server, path_of, without_line_end
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
 from osprotocol.client import Client
@@ -40,7 +39,7 @@ class Session:
     @property
     def address(self) -> str | None:
         """The URL that was given on the command line or in ``OSP_URL``."""
-        return self.url or os.environ.get("OSP_URL") or None
+        return without_line_end(self.url or "") or address_in_environment()
 
     @property
     def shown(self) -> str:
