@@ -214,8 +214,9 @@ def step(function: Any = None, /, **options: Any) -> Any:
             cancellation.
         transaction: a SQLAlchemy session factory or the alias of a Django database. The step runs in one transaction
             there, and its rows are written exactly once.
-        ignore_changes: a tuple of parameter names. A completed call keeps its old result although a deploy has changed,
-            added or removed these arguments.
+        ignore_changes: a tuple of parameter names. If a deploy changes, adds or removes these arguments of a completed
+            call, the call with the new value is skipped, and the old result stays. Unless that is harmless, as for a
+            reworded text, use `Context.patched`.
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Annotated, assert_type
+from typing import Annotated, Any, assert_type
 from uuid import UUID
 
 from pydantic import Field, TypeAdapter

@@ -21,6 +21,8 @@ _MAX_PAUSE_S = 60.0
 _STACK_EVERY_S = 600.0
 _MAX_REMEMBERED = 10_000
 _MAX_CHARACTERS = 300
+_MAX_ADVICE_CHARACTERS = 4_000
+"""Enough for every remedy of an attention request, together with what it skips or repeats."""
 
 _log = logging.getLogger("osprotocol")
 
@@ -177,7 +179,14 @@ class Alerts:
             {"run_id": run_id, "workflow": workflow},
             (
                 "run %s awaits attention: %s See: %s show %s; answer with: %s respond %s ANSWER",
-                *(run_id, _one_line(prompt), self.command, request_id, self.command, request_id),
+                *(
+                    run_id,
+                    _one_line(prompt, _MAX_ADVICE_CHARACTERS),
+                    self.command,
+                    request_id,
+                    self.command,
+                    request_id,
+                ),
             ),
             ("%s more runs await attention; see: %s inbox", self.command),
         )
@@ -294,6 +303,6 @@ def _evict_oldest(known: dict[Any, Any]) -> None:
         del known[next(iter(known))]
 
 
-def _one_line(text: str) -> str:
+def _one_line(text: str, most: int = _MAX_CHARACTERS) -> str:
     line = escape_invisible(" ".join(redact_text(text, fully=True).split()))
-    return line if len(line) <= _MAX_CHARACTERS else f"{line[: _MAX_CHARACTERS - 1]}…"
+    return line if len(line) <= most else f"{line[: most - 1]}…"

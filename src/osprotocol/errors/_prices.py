@@ -10,6 +10,7 @@ FORK: Final = (
 )
 ANOTHER_KEY: Final = "another key does all the work again, even what has finished under this one"
 ACCEPT: Final = "the call is then skipped, so any new arguments have no effect"
+IGNORE_CHANGES: Final = "the call with the new value is skipped, and the old result stays"
 ACCEPT_AFTER_CRASH: Final = (
     "if an edit has moved or replaced the interrupted step, it runs again with another idempotency key"
 )

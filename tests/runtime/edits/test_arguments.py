@@ -5,6 +5,7 @@ import pytest
 from osprotocol import step
 from osprotocol._runtime.calls import describe
 from osprotocol._runtime.calls.compare import advice_for
+from osprotocol._text.alerts import Alerts
 from osprotocol.errors import InvalidOptionError
 
 WAIT = "\nawait ctx.wait_for_message('go')"
@@ -91,14 +92,51 @@ async def test_an_old_record_without_that_proof_offers_accept(app, without_names
 @pytest.mark.parametrize("name", ["changed", "added", "removed"])
 async def test_the_stop_prints_the_line_to_add(app, name, how):
     await edit(app, *IGNORED[name], how=how)
-    assert f"({IGNORE}). Their old result stays" in app.request.prompt
+    assert f"({IGNORE})" in app.request.prompt
+
+
+async def test_the_request_and_the_log_offer_a_patch_first_and_each_shortcut_with_its_price(app, caplog):
+    await edit(app, *IGNORED["changed"])
+    Alerts().needs_attention("run", "request", app.request.prompt)
+    expected = ["ctx.patched", "the call with the new value is skipped", IGNORE, "'accept'", "is then skipped"]
+    for text in (app.request.prompt, caplog.messages[-1]):
+        assert sorted(expected, key=text.index) == expected
+
+
+IMPORT = """
+    for number, offset in enumerate(range(0, 8, {0})):
+        if number == 2:
+            await ctx.wait_for_message('go')
+        await ctx.step(load, offset, {0})
+"""
+LOAD = """
+@step
+async def load(offset, size):
+    for row in range(offset, offset + size):
+        await effect(row)
+"""
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_following_the_first_advice_imports_every_row_once(app, is_cancelled):
+    await app.deploy(f"if True:{IMPORT.format(1)}", LOAD)
+    await app.start()
+    await app.deploy(f"if True:{IMPORT.format(2)}", LOAD)
+    await app.wake()
+    assert "put the whole loop there" in app.request.prompt
+    if is_cancelled:
+        await app.runs[0].cancel(graceful=False)
+    await app.deploy(f"if ctx.patched('larger'):{IMPORT.format(2)}else:{IMPORT.format(1)}", LOAD)
+    if is_cancelled:
+        await app.retry()
+    assert (app.is_done, app.done) == (True, list(range(8)))
 
 
 async def test_the_check_merges_the_edits_of_all_positions_into_one_line(app):
     await app.deploy("await ctx.step(mail, 1, 'a')\nawait ctx.step(mail, 2, 'b')" + WAIT)
     await app.start()
     app.load("await ctx.step(mail, 1, 'A')\nawait ctx.step(mail, 3, 'b')" + WAIT)
-    ((line,),) = [advice_for(one.differences) for one in await app.check()]
+    ((_patch, line),) = [advice_for(one.differences) for one in await app.check()]
     assert '@step(ignore_changes=("text", "to"))' in line
 
 

@@ -126,6 +126,7 @@ async def test_following_the_warning_repeats_no_finished_item(app, has_failed):
     [
         ("ctx.run(charge, 1)", "write ctx.step(charge, ...)"),
         ("ctx.start(partial(charge, 1))", "write ctx.step(charge, ...)"),
+        ("ctx.gather(ctx.sleep(1), ctx.start(charge))", "write ctx.step(charge, ...)"),
         ("ctx.run('push', 1)", "write ctx.run(workflow, arguments)"),
         ("ctx.gather([ctx.step(charge)])", "ctx.gather(*operations)"),
         ("ctx.gather(ctx.step(charge, cents) for cents in [1])", "ctx.gather(*operations)"),

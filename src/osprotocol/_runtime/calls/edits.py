@@ -8,8 +8,12 @@ from typing import NamedTuple
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.records import Recorded
+from osprotocol.errors import _prices
 
-PATCH_ADVICE = 'Put the new code under `if ctx.patched("NAME"):`, and the old code, with its old steps, under `else:`'
+PATCH_ADVICE = (
+    'Put the new code under `if ctx.patched("NAME"):`, and the old code, with its old steps, under `else:`; '
+    "if you changed how a loop divides its work, put the whole loop there"
+)
 
 
 class Edit(NamedTuple):
@@ -26,6 +30,11 @@ class Edit(NamedTuple):
     names: frozenset[str]
     decorator: str | None = None
     ignored: tuple[str, ...] = ()
+
+    @property
+    def is_rename(self) -> bool:
+        """Whether its old name is all that the call needs to keep its record."""
+        return self.decorator is not None and self.names.issubset(self.ignored)
 
 
 def edit_of(recorded: Recorded, asked: OperationCall) -> Edit:
@@ -46,7 +55,7 @@ def parameter_of(path: str) -> str:
 
 
 def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
-    """Yield one sentence of advice for each edited step."""
+    """Yield one sentence for each edited step. That for changed arguments follows `PATCH_ADVICE`."""
     names_by_step: dict[Edit, set[str]] = {}
     for edit in edits:
         names_by_step.setdefault(edit._replace(names=frozenset()), set(edit.ignored)).update(edit.names)
@@ -57,7 +66,8 @@ def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
         if names.issubset(edit.ignored):
             yield f"If {edit.new} is {edit.old} under a new name, give it {line}; otherwise use ctx.patched(...)"
         else:
+            # The price comes first, so that no shortened text offers the option without it.
             yield (
-                f"To keep the completed calls of {edit.new}, give it {line}. Their old result stays, which is wrong if "
-                f"later code needs the new value, as with a corrected amount; then use ctx.patched(...) instead"
+                f"Alternatively, {_prices.IGNORE_CHANGES}, if you give {edit.new} {line}. "
+                "That suits a reworded text, but never an offset, an id or an amount"
             )

@@ -79,9 +79,10 @@ class Difference(NamedTuple):
                 "The code has not changed, so it is not deterministic: move the part that varies into a step, "
                 "or use ctx.now(), ctx.uuid() or ctx.random()"
             )
+        sentences = [self.text, "Nothing new was executed", advice, *advice_for((self,))]
         if self.accept is not None:
-            advice += f"; or answer 'accept' {_EFFECTS.get(self.accept[0], _USUAL_EFFECT)}"
-        return ". ".join([self.text, "Nothing new was executed", advice, *advice_for((self,))]) + "."
+            sentences.append(f"You can also answer 'accept' {_EFFECTS.get(self.accept[0], _USUAL_EFFECT)}")
+        return ". ".join(sentences) + "."
 
     @property
     def payload(self) -> dict[str, Any]:
@@ -99,7 +100,8 @@ def advice_for(differences: Sequence[Difference]) -> list[str]:
     remedies = dict.fromkeys(one.remedy for one in differences if one.remedy)
     edited = [one for one in differences if not (one.is_same_code or one.remedy) and is_position(one.key)]
     edits = [one.edit for one in edited if one.edit is not None and one.edit.decorator]
-    return [*remedies, *lines_for(edits), *[PATCH_ADVICE] * (len(edits) < len(edited))]
+    needs_patch = not all(difference.edit and difference.edit.is_rename for difference in edited)
+    return [*remedies, *([PATCH_ADVICE] if needs_patch else []), *lines_for(edits)]
 
 
 def difference_of(
