@@ -103,7 +103,8 @@ class Run(Generic[R_co]):
         """As `start`, for a caller that nobody shares this `Run` with."""
         from osprotocol.execution import Execution
 
-        engine = self._engine or (await current.open_for_step() if current.open_for_step else current.current_engine())
+        find_engine = current.engine_for_start
+        engine = self._engine or (await find_engine() if find_engine else current.current_engine())
         execution: Execution[R_co] = Execution(engine, self.workflow)
         options = _options or with_caller_labels(self.workflow, self.options)
         update = await engine.start(self.workflow, self._data, options, execution._on_update)

@@ -64,6 +64,7 @@ class Client:
         self._closed = closed
         self._opened: Engine | None = None
         self._target: current.Target | None = None
+        self._has_default_database = False
 
     async def __aenter__(self) -> Self:
         await self.open()

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
 from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.current import Target, default_address
+from osprotocol._client.engine_access import engine_of
 from osprotocol._client.start_labels import callback_labels
 from osprotocol._definition import hooks
 from osprotocol._definition.queues import chosen_queues, warn_of_undeclared
@@ -41,6 +42,19 @@ R = TypeVar("R")
 
 class _SqlAlchemyUrl(Protocol):
     def render_as_string(self, hide_password: bool = ...) -> str: ...
+
+
+class _TestHost(Protocol):
+    """The fixture ``osp``, for the clients that an application opens under it."""
+
+    def takes(self, path: Path | None, *, is_default: bool) -> bool:
+        """Return whether a client belongs to the test. `path` is None unless its address names a file."""
+
+    async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
+        """Open the client's engine on the test's database and clock, with these arguments of `connect_hooked`."""
+
+
+_test_hosts: list[_TestHost] = []
 
 
 @_compat.also_accepts(_compat.connect_hooks)
@@ -132,10 +146,7 @@ def connect_hooked(
             raise InvalidOptionError("url", "contains a NUL character")
         if is_server(address):
             return _connect_to_server(address, token, clock, ids)
-        if not is_postgres(address):
-            check_path(address)
-        elif not is_windows():  # there the error is about the platform, when the client opens
-            shown_url(address)
+        _check_database(address)
     if token is not None:
         raise InvalidOptionError("token", "is only for a server; a database needs no token")
 
@@ -180,8 +191,31 @@ def connect_hooked(
             stop_on_sigterm(engine)
         return engine
 
-    client = Client(open_engine, _has_stopped)
+    async def open_or_join() -> Engine:
+        host = _test_host_for(address, here, is_default=url is None) if clock is None else None
+        if host is None:
+            return await open_engine()
+        work = {"worker": worker, "queues": queues, "selected": selected, "declared": declared, "purpose": purpose}
+        sizes = {"concurrency": concurrency, "threads": threads, "recycle": recycle}
+        return await host.join(client, {**work, **sizes, "grace": grace, "log_level": log_level})
+
+    client = Client(open_or_join, _has_stopped)
+    client._has_default_database = url is None and clock is None
     return client
+
+
+def _test_host_for(address: str | None, here: Path, *, is_default: bool) -> _TestHost | None:
+    if not _test_hosts:
+        return None
+    path = None if address is None or is_postgres(address) else here / path_of(address)
+    return _test_hosts[-1] if _test_hosts[-1].takes(path, is_default=is_default) else None
+
+
+def _check_database(address: str) -> None:
+    if not is_postgres(address):
+        check_path(address)
+    elif not is_windows():  # there the error is about the platform, when the client opens
+        shown_url(address)
 
 
 def _address_of_worker() -> str | None:
@@ -321,7 +355,7 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
 
     async def main() -> R:
         async with client:
-            set_own_run = _watch_earlier_runs(client._engine)
+            set_own_run = _watch_earlier_runs(engine_of(client))
             execution = await created.start_alone()
             set_own_run(execution.id)
             return await execution.result

@@ -20,7 +20,8 @@ from tests.patience import PATIENCE_S
 
 
 def test_loading_the_plugin_does_not_import_the_package() -> None:
-    code = "import sys; sys.modules['pytest'] = type('pytest', (), {'fixture': id}); import pytest_osprotocol"
+    stub = "type('pytest', (), {'fixture': lambda *args, **options: id})"
+    code = f"import sys; sys.modules['pytest'] = {stub}; import pytest_osprotocol"
     subprocess.run([sys.executable, "-c", f"{code}; assert 'osprotocol' not in sys.modules"], check=True)
 
 

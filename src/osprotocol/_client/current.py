@@ -60,8 +60,8 @@ worker_target: Target | None = None
 """In a step process: its worker's database. Not in ``OSP_URL``, where subprocesses would get its password."""
 connect: Callable[..., Any] | None = None
 """`osprotocol.connect`, for a step process, which is in a layer below it."""
-open_for_step: Callable[[], Awaitable[Engine]] | None = None
-"""In a step process: returns the engine for an async start without a client."""
+engine_for_start: Callable[[], Awaitable[Engine]] | None = None
+"""In a step process, and under the fixture: returns the engine for an async start without a client."""
 
 
 def default_address() -> str | None:
@@ -92,6 +92,11 @@ def connected() -> Connected | None:
     known = _connected_by_client.copy()  # another thread may connect or close meanwhile
     clients = [client for client in _opened_here.get() if client in known] or list(known)
     return known[clients[-1]] if clients else None
+
+
+def all_connected() -> list[Connected]:
+    """Return the open clients that this process has connected, the newest last."""
+    return [known for known in _connected_by_client.copy().values() if known.process == os.getpid()]
 
 
 def current_client() -> object:

@@ -455,6 +455,20 @@ class EmbeddedEngine:
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
         await self.reporter.check(is_oldest=is_oldest)
+        self._note_schedules()
+
+    def catch_up(self) -> None:
+        """Do now what would wait for real time, because the engines of a test share a virtual clock."""
+        if self.shutdown.has_begun or self._closed:
+            return
+        self.router.feed._deliver()
+        if self._membership is not None:
+            self._membership._publish_workflows()
+            self._note_schedules()
+            if self.worker.claimer._share.costs:
+                self.worker.claimer.on_peers_changed([])  # or it would leave them their share for a while
+
+    def _note_schedules(self) -> None:
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
 

@@ -16,17 +16,20 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._blocking.background import background
 from osprotocol._blocking.call import Call
 from osprotocol._blocking.client import BlockingClient
 from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
 from osprotocol._client.current import connected
-from osprotocol._foundation.debugger import Stopwatch
+from osprotocol._client.engine_access import engine_of
 from osprotocol._runtime import django_connections
 from osprotocol.client import Client
-from osprotocol.engine import callback_starters
+from osprotocol.connect import _test_hosts
+from osprotocol.engine import Engine, callback_starters
+from osprotocol.testing._applications import Applications
+from osprotocol.testing._resting import FixtureMember, RestingClock
 from osprotocol.testing.client import VirtualClient, connect
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import People
@@ -42,28 +45,10 @@ PATIENCE_S = 60.0
 """How long, in real time, runs may take to come to rest."""
 
 
-class _RestingClock(VirtualClock):
-    """A clock whose `settle` also waits for the running steps."""
-
-    turns: Turns | None = None
-
-    async def settle(self) -> None:
-        stopwatch = Stopwatch()
-        with self.hold():
-            await super().settle()
-            while not self._is_quiet or not (self.turns is None or self.turns.is_idle):
-                if stopwatch.read() > PATIENCE_S:
-                    raise AssertionError(
-                        f"a step is still running after {PATIENCE_S:g} s, and each call of this test client waits for "
-                        "the running steps; to control a run during a step, use 'async with testing.connect()'"
-                    )
-                await super().settle()
-
-
 class _TestRoute(ConnectedRoute):
     """Lets runs move during a call, and waits until they rest. Create it on the loop, inside the client's task."""
 
-    def __init__(self, client: VirtualClient, clock: _RestingClock, lender: Lender | None) -> None:
+    def __init__(self, client: VirtualClient, clock: RestingClock, lender: Lender | None) -> None:
         known = connected()
         assert known is not None
         super().__init__(known)
@@ -76,8 +61,8 @@ class _TestRoute(ConnectedRoute):
         return self
 
     def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
-        turns = self._clock.turns
-        has_turn = turns is not None and turns.thread == threading.get_ident()
+        turns, thread = self._clock.turns, threading.get_ident()
+        has_turn = turns is not None and turns.thread == thread
 
         async def without_turn(client: Client) -> T:
             assert turns is not None
@@ -87,16 +72,16 @@ class _TestRoute(ConnectedRoute):
         if has_turn or running.get() is not None or callback_starters.get():  # a step cannot wait for its own end
             return super().call(without_turn if has_turn and waits else function)
         if waits or self._lender is None or self._lender.can_lend:
-            return super().call(lambda client: self._moving(partial(function, client), waits))
+            return super().call(lambda client: self._moving(partial(function, client), waits, thread))
         self._is_behind = True
         return super().call(function)
 
-    async def _moving(self, call: Callable[[], Awaitable[T]], waits: bool) -> T:
+    async def _moving(self, call: Callable[[], Awaitable[T]], waits: bool, thread: int) -> T:
         clock = self._clock
-        with nullcontext() if clock.turns is None else clock.turns.opened():
+        with nullcontext() if clock.turns is None else clock.turns.opened(), clock.called_from(thread):
             self._is_behind = False
             await self._client.people._show_open(self._client, clock)
-            await clock.settle()
+            was_resting = await clock.settle_earlier_work()
             clock._holds -= waits  # time jumps only while the test waits for a run
             try:
                 return await call()
@@ -104,7 +89,7 @@ class _TestRoute(ConnectedRoute):
                 clock._holds += waits
                 task = asyncio.current_task()
                 if task is not None and not task.cancelling():
-                    await clock.settle()
+                    await (clock.settle() if was_resting else clock.settle_briefly())
 
     def catch_up(self) -> None:
         """Let the runs move that had to wait for the test's connections."""
@@ -126,11 +111,11 @@ class BlockingClock:
 
     def advance(self, duration: float | timedelta) -> None:
         """Move the time forward by seconds or a timedelta, and wait for everything that becomes due on the way."""
-        self._holding(lambda: self._clock.advance(duration))
+        self._moving(lambda: self._clock.advance(duration))
 
     def advance_to(self, moment: datetime) -> None:
         """Move the time forward to a moment. See `advance`."""
-        self._holding(lambda: self._clock.advance_to(moment))
+        self._moving(lambda: self._clock.advance_to(moment))
 
     def set(self, moment: datetime) -> None:
         """Set the clock, forward or back, like a change of the system time."""
@@ -138,11 +123,16 @@ class BlockingClock:
         async def change() -> None:
             self._clock.set(moment)
 
-        self._holding(change)
+        self._moving(change)
 
     def settle(self) -> None:
         """Wait until every run is waiting for a timer or a person."""
         self._holding(self._clock.settle)
+
+    def _moving(self, move: Callable[[], Awaitable[None]]) -> None:
+        if isinstance(self._clock, RestingClock):
+            self._clock.follows_real_time = False  # the test has taken charge of the time
+        self._holding(move)
 
     def _holding(self, move: Callable[[], Awaitable[None]]) -> None:
         async def call(_: Client) -> None:
@@ -175,7 +165,48 @@ class BlockingVirtualClient(BlockingClient):
 @contextmanager
 def connect_blocking() -> Iterator[BlockingVirtualClient]:
     """Connect a blocking test client for a ``with`` block. All blocking calls of the process go to it meanwhile."""
-    lender, clock = None, _RestingClock(autojump=True)
+    with _Fixture() as fixture, fixture.in_use() as client:
+        yield client
+
+
+class _Fixture(ExitStack):
+    """A blocking test client that opens when the test asks for it, or when the application connects before that."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._test_thread, self._process = threading.get_ident(), os.getpid()
+        self._opened: tuple[BlockingVirtualClient, Applications] | None = None
+
+    def expect_application(self) -> None:
+        """Take the clients that other fixtures of the test connect to the default database."""
+        _test_hosts.append(self)
+        self.callback(self._stop_expecting)
+
+    def _stop_expecting(self) -> None:
+        if self in _test_hosts:
+            _test_hosts.remove(self)
+
+    def takes(self, path: Path | None, *, is_default: bool) -> bool:
+        # Django's connections can only be borrowed in the test's thread, so there the client is adopted later.
+        return is_default and os.getpid() == self._process and not django_connections.is_set_up()
+
+    async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
+        self._opened = self._opened or self.enter_context(_open(self._test_thread))
+        return await self._opened[1].join(client, settings)
+
+    @contextmanager
+    def in_use(self) -> Iterator[BlockingVirtualClient]:
+        """Make the client the default of the process. If an application has opened it, it outlasts that."""
+        self._stop_expecting()
+        with ExitStack() as stack:
+            client, applications = self._opened or stack.enter_context(_open(self._test_thread))
+            with _as_default(client.path), applications.hosting():
+                yield client
+
+
+@contextmanager
+def _open(test_thread: int) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
+    lender, clock = None, RestingClock(lambda: PATIENCE_S)
     if django_connections.is_set_up():
         from osprotocol.django.testing import Lender
 
@@ -187,6 +218,7 @@ def connect_blocking() -> Iterator[BlockingVirtualClient]:
         clock.turns = None if lender is None else Turns(lender.lent)
         with nullcontext() if clock.turns is None else clock.turns.opened():  # for lifespans
             await client.open()
+        clock.own = FixtureMember(engine_of(client), client.people)
         return _TestRoute(client, clock, lender)
 
     async def close_client() -> None:
@@ -206,10 +238,11 @@ def connect_blocking() -> Iterator[BlockingVirtualClient]:
         stack.callback(lambda: Call(loop, close_client, Context()).wait())
         route = route_by_client[client] = Call(loop, open_client, Context()).wait()
         stack.callback(route_by_client.pop, client)
-        stack.enter_context(_as_default(client.path))
+        applications = Applications(client, clock, test_thread)
+        stack.callback(applications.close)
         if lender is not None:
             stack.enter_context(lender.committing_blocks(route.catch_up))
-        yield BlockingVirtualClient(route, client)
+        yield BlockingVirtualClient(route, client), applications
 
 
 @contextmanager

@@ -7,6 +7,7 @@ import contextlib
 import logging
 import tempfile
 from collections.abc import Callable, Iterable
+from functools import cache
 from pathlib import Path
 from typing import Any, Self
 
@@ -14,6 +15,7 @@ from osprotocol import _compat
 from osprotocol._definition import hooks
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import Ids
+from osprotocol._foundation.platform import check_embedded
 from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.hosting.hosted import IdleChecks
 from osprotocol.client import Client
@@ -24,6 +26,20 @@ from osprotocol.testing.people import People
 from osprotocol.testing.stuck import Awaited
 
 FOR_GOOD_MS = 86_400_000
+
+
+@cache
+def _empty_database() -> bytes:
+    """Return the template of temporary databases: copying it is quicker than creating the tables."""
+    check_embedded()
+    from osprotocol._sqlite.database import migrate, open_connection
+
+    with tempfile.TemporaryDirectory(prefix="osprotocol-template-") as folder:
+        path = Path(folder, "runs.db")
+        path.touch()
+        with contextlib.closing(open_connection(path, "off")) as connection:
+            migrate(connection, path)
+        return path.read_bytes()
 
 
 class _Activity:
@@ -91,6 +107,8 @@ class VirtualClient(Client):
         if self._path is None:
             self._folder = tempfile.TemporaryDirectory(prefix="osprotocol-test-")
             self._path = Path(self._folder.name) / "runs.db"
+            self._path.touch(mode=0o600)
+            self._path.write_bytes(_empty_database())
         settings = {**self._settings, "durability": "off", "clock": self.clock, "ids": self.ids}
         inner = connect_hooked(self._path, purpose="test", **settings)
         engine = await inner._open_engine()

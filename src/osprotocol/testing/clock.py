@@ -215,4 +215,7 @@ class VirtualClock:
             looks, before = (looks + 1 if calm else 0), self._moves
             if looks >= _CALM_LOOKS and self._timers:
                 looks = 0
-                self._fire_next()
+                await self._jump()
+
+    async def _jump(self) -> None:
+        self._fire_next()

@@ -52,6 +52,8 @@ class Callbacks:
         self._tasks = tasks
         self.options_by_run: dict[str, RunOptions] = {}
         """Options with functions, of runs that this process started."""
+        self.find_options: Callable[[str], RunOptions | None] = self.options_by_run.get
+        """Returns those of a run. The clients of one test also find each other's."""
         self._serves = serves
         self.standby = Standby(host)
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
@@ -113,7 +115,7 @@ class Callbacks:
 
         Ask only to call it: if the start gave one that this worker lacks, the run's log gets a warning.
         """
-        given, default = self.options_by_run.get(attempt.claim.id), attempt.claim.workflow.options
+        given, default = self.find_options(attempt.claim.id), attempt.claim.workflow.options
         of_start = getattr(getattr(given, option, None), name, None)
         declared = getattr(getattr(default, option), name, None)
         if of_start is None and name in decode(attempt.claim.state.start_functions or "[]"):

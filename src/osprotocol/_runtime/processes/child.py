@@ -51,7 +51,7 @@ def serve(requests: int, events: int) -> None:
     readable = select.poll()
     readable.register(requests, select.POLLIN)
     reader, executor = Reader(requests), _Executor(Events(events), Reader(requests, lambda: bool(readable.poll(0))))
-    current.open_for_step = executor.open_engine
+    current.engine_for_start = executor.open_engine
     while True:
         try:
             request = reader.read()

@@ -107,7 +107,7 @@ class Follower:
         with suppress(OSProtocolError):
             async for event in self.execution.events(after=self.execution.snapshot.event):
                 self._track_running_steps(event)
-                if self.interrupts.is_asking and self.execution.cancelling:
+                if self.interrupts.is_asking and event.type == "run.cancelling":
                     self._hold_steps(False)  # somebody else has cancelled it, and its cleanup may start child runs
                 self._wakeup.set()
 

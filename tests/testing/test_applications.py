@@ -1,0 +1,199 @@
+"""An application that calls `connect` under the fixture shares its database, clock and people."""
+
+import asyncio
+import threading
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+import httpx2
+import pytest
+from fastapi import FastAPI
+from fastapi.testclient import TestClient
+
+import osprotocol
+from osprotocol import Cancel, Context, connect, testing, workflow
+from osprotocol.errors import OSProtocolError
+from osprotocol.testing import Person
+
+DAY_S = 86_400
+gate = threading.Event()
+
+
+async def loop_id() -> int:
+    return id(asyncio.get_running_loop())
+
+
+def pass_gate() -> None:
+    gate.wait()
+
+
+@workflow
+async def hosted_app_job(ctx: Context, kind: str) -> str:
+    if kind == "ask":
+        return (await ctx.wait_for_approval("Refund?", timeout=DAY_S)).outcome
+    if kind == "gate":
+        await ctx.step(pass_gate)
+    else:
+        await ctx.sleep(float(kind))
+    return str(await ctx.step(loop_id))
+
+
+def make_app(*url, **options) -> FastAPI:
+    @asynccontextmanager
+    async def lifespan(app):
+        async with connect(*url, **options) as app.state.client:
+            app.state.loop = str(await loop_id())
+            yield
+
+    app = FastAPI(lifespan=lifespan)
+    app.state.results = []
+
+    @app.post("/start/{kind}")
+    async def start(kind: str):
+        execution = await hosted_app_job.with_options(on_complete=app.state.results.append).start(kind)
+        assert execution.status in ("pending", "in-progress")
+        return execution.id
+
+    @app.get("/{run_id}")
+    async def status(run_id: str):
+        return (await app.state.client.get(run_id)).status
+
+    @app.post("/{run_id}/approve")
+    def approve(run_id: str):
+        osprotocol.blocking().get(run_id).approve(by="ann")
+
+    @app.post("/await/{kind}")
+    async def result(kind: str, within_s: float | None = None):
+        execution = await hosted_app_job.start(kind)
+        try:
+            return await asyncio.wait_for(execution.result, within_s)
+        except TimeoutError:
+            return execution.status
+
+    return app
+
+
+@pytest.fixture(autouse=True)
+def in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("OSP_URL", raising=False)
+
+
+@pytest.fixture(params=[True, False], ids=["worker", "no worker"])
+def web(request):
+    with TestClient(make_app(worker=request.param)) as client:
+        yield client
+
+
+def test_the_clock_expires_a_request_and_calls_back_once(osp, web):
+    run_id = web.post("/start/ask").json()
+    osp.clock.advance(DAY_S - 1)
+    assert web.get(run_id).json() == "awaiting"
+    osp.clock.advance(1)
+    assert web.app.state.results == ["expired"]
+
+
+def test_the_application_may_start_before_the_fixture(web, osp, tmp_path):
+    assert osp.get(web.post("/start/ask").json()).result() == "expired"
+    assert not (tmp_path / ".osp").exists()
+
+
+def test_each_request_finds_the_runs_at_rest(osp, web):
+    run_id = web.post("/start/ask").json()
+    web.post(f"/{run_id}/approve")
+    assert web.get(run_id).json() == "completed"
+
+
+def test_time_skips_to_a_scripted_answer_while_a_route_awaits_it(osp, web):
+    began = osp.clock.moment
+    osp.people.add(Person("mia")).reject(after=3600)
+    assert (web.post("/await/ask").json(), osp.clock.moment - began) == ("rejected", timedelta(hours=1))
+
+
+@pytest.mark.slow
+def test_time_does_not_skip_while_a_route_waits_with_a_timeout(osp, web):
+    web.post("/await/ask?within_s=0.6")
+    assert osp.runs().items[0].status == "awaiting"
+
+
+def test_steps_execute_on_the_loop_of_the_application(osp):
+    earlier = osp.start(hosted_app_job, "3600")
+    with TestClient(make_app()) as web:
+        runs = [earlier, *(osp.start(hosted_app_job, "3600") for _ in range(5))]
+        runs.append(osp.get(web.post("/start/3600").json()))
+        osp.clock.advance(3600)
+        assert {(run.status, run.result()) for run in runs} == {("completed", web.app.state.loop)}
+
+
+def test_the_fixture_continues_the_runs_of_a_closed_application(osp):
+    with TestClient(make_app()) as web:
+        run_id = web.post("/start/ask").json()
+    assert osp.get(run_id).result() == "expired"
+
+
+def test_the_fixture_executes_the_queues_that_the_application_does_not(osp, web):
+    assert osp.start(hosted_app_job.with_options(queue="hosted-app-other"), "ask").status == "awaiting"
+
+
+def test_the_functions_of_the_tests_start_are_called(osp, web):
+    run = osp.start(hosted_app_job.with_options(cancel=Cancel(before_cancel=lambda: False)), "ask")
+    with pytest.raises(OSProtocolError, match="before_cancel"):
+        run.cancel()
+
+
+def test_a_test_may_poll_until_a_short_sleep_has_ended(osp):
+    with TestClient(make_app()) as web:
+        run_id = web.post("/start/0.05").json()
+        assert any(web.get(run_id).json() == "completed" for _ in range(5_000))
+
+
+@pytest.mark.slow
+def test_a_step_may_wait_for_the_test(osp):
+    gate.clear()
+    with TestClient(make_app()) as web:
+        try:
+            run_id = web.post("/start/gate").json()
+            assert web.get(run_id).json() == osp.get(run_id).status == "in-progress"
+        finally:
+            gate.set()
+
+
+def test_a_start_works_without_the_lifespan(osp):
+    web = TestClient(make_app())
+    assert [osp.get(web.post("/start/ask").json()).status for _ in range(2)] == ["awaiting"] * 2
+    assert web.post("/await/ask").json() == "expired"
+
+
+def test_another_url_is_left_alone(osp, tmp_path):
+    with TestClient(make_app(tmp_path / "other.db")) as web:
+        web.post("/start/ask")
+        assert not osp.runs().items
+
+
+def test_an_application_that_outlasts_tests_joins_each():
+    with TestClient(make_app()) as web:
+        outside = web.post("/start/ask").json()
+        for _ in range(2):
+            with testing.blocking() as osp:
+                run_id = web.post("/start/ask").json()
+                osp.clock.advance(DAY_S)
+                assert (web.get(run_id).json(), len(osp.runs().items)) == ("completed", 1)
+        assert web.get(outside).json() != "completed"
+
+
+def test_a_script_has_the_clock_of_the_test(osp):
+    assert osprotocol.run(hosted_app_job, "ask") == "expired"
+
+
+def test_an_async_test_may_block_the_loop_of_the_application(osp):
+    app = make_app()
+
+    async def main():
+        web = httpx2.AsyncClient(transport=httpx2.ASGITransport(app), base_url="http://test")
+        async with app.router.lifespan_context(app), web:
+            run_id = (await web.post("/start/ask")).json()
+            osp.clock.advance(DAY_S)
+            assert osp.get(run_id).status == (await web.get(run_id)).json() == "completed"
+            assert (await web.post("/await/3600")).json() == app.state.loop
+
+    asyncio.run(main())
