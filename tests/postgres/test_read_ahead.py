@@ -14,7 +14,7 @@ from osprotocol._postgres.batches import rows_by_need
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._postgres.read_cache import TRIGGERED, only_reads
 from osprotocol._sqlite.queries import QUERIES as SHARED
-from osprotocol._store import kept_parts
+from osprotocol._store import expired_parts, kept_parts
 from osprotocol.errors import RunNotFoundError
 from tests.postgres.harness import empty_databases
 from tests.postgres.stores import commit, noting, start, stores, writer_of
@@ -94,6 +94,18 @@ def test_what_was_read_before_a_lock_is_read_again(url):
             return transaction.rows("find_setting", "a")
 
         assert commit(first, read).operations[0].result == [("new",)]
+
+
+def test_a_ready_run_is_announced_again_after_the_deletion_of_its_parts_has_locked_it(url):
+    with stores(url, 1) as [store]:
+        key, announced = start(store, "run"), []
+
+        def delete(transaction):
+            expired_parts.delete(transaction, [expired_parts.Deletion(key, None, 1)])
+            announced.append(transaction.notify_payload(None).ready)
+
+        commit(store, delete)
+    assert announced == [1]
 
 
 def test_kept_parts_follow_an_event_that_came_between_the_read_and_the_lock(url):

@@ -164,8 +164,7 @@ async def test_the_state_takes_one_trip_and_one_more_without_the_key(url, trips)
 
 
 @pytest.mark.parametrize("kind", ["stream", "parts"])
-async def test_a_hundred_followers_poll_together_and_get_the_last_part(url, trips, monkeypatch, kind):
-    monkeypatch.setattr("osprotocol._runtime.core.pools.parts._KEPT_S", 3_600)
+async def test_a_hundred_followers_poll_together_and_get_the_last_part(url, trips, kind):
     go = asyncio.Event()
 
     @step

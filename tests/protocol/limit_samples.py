@@ -34,6 +34,8 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "LOG_LINES_IN_MEMORY": "`execution.read_logs()` has the older lines.",
     "PARTS_PER_STEP": _MISSED,
     "PART_BYTES_PER_STEP": _MISSED,
+    "ENDED_PARTS_MS": "Later readers get a `gap`.",
+    "ENDED_PART_BYTES": "The oldest are deleted early.",
     "KEPT_STREAM_BYTES": "The oldest parts are dropped, and the stream has a `gap` in their place.",
     "EVENTS_PER_RUN": "The run stops and asks for attention. The log warns at 80 %.",
     "EARLIER_EVENTS_PER_RUN": "The oldest are deleted, except the first event of the run.",

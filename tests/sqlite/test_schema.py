@@ -44,7 +44,7 @@ ALLOWED_SCANS = {
     "living_workers": "a table of processes, cleaned at each join",
     "all_workers": "a table of processes, with a limit",
     "forget_workers": "a table of processes, at each join",
-    "forget_parts": "what running steps have sent, when a worker leaves or has died",
+    "leftover_parts": "the index of recent parts, once a minute and when workers come or go",
     "newest_audit": "from the end, with a limit",
     "newest_events": "from the end, with a limit",
     "count_values": "for osp doctor",

@@ -53,6 +53,10 @@ PARTS_PER_STEP: Final = 10_000
 """Parts of a running step that are kept for readers of `execution.parts()`."""
 PART_BYTES_PER_STEP: Final = 1_048_576
 """These parts together, as JSON."""
+ENDED_PARTS_MS: Final = 60_000
+"""How long parts outlast their step."""
+ENDED_PART_BYTES: Final = 64 * 1_048_576
+"""These parts together, for each worker, as they are stored."""
 KEPT_STREAM_BYTES: Final = 10 * 1_048_576
 """The parts that a run with `keep_stream=True` keeps, as they are stored."""
 EVENTS_PER_RUN: Final = 50_000

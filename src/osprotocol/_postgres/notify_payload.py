@@ -46,6 +46,13 @@ class NotifyPayload:
         self.ready += 1
         self.workflows.add(_checksum(state.queue or state.workflow))
 
+    def note_held(self, ready_at: int | None, due_at: int | None) -> None:
+        """Add a run that was locked, so that a worker may have skipped it or its timer."""
+        if ready_at is not None:
+            self.ready += 1
+            self.workflows.add(_ANY_WORKFLOW)
+        self._note_due(due_at)
+
     def note(self, state: RunState, first: int) -> None:
         """Add a changed run, with the number of its first new event."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))

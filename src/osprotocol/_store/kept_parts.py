@@ -9,6 +9,8 @@ from osprotocol._foundation import limits
 from osprotocol._store.transaction import Grouped, Transaction
 from osprotocol._values.json import decode, encode
 
+NUMBERS: Final = 10**9
+"""A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
 ROW_BYTES: Final = 32_768
 """Compaction merges rows up to this size."""
 
@@ -32,6 +34,28 @@ class Segment(NamedTuple):
     name: str
     attempt: int
     data: str | None
+
+    @property
+    def has_parts(self) -> bool:
+        """Whether it is more than a marker."""
+        return self.data not in (None, "[]")
+
+    def as_gap(self) -> Segment:
+        """Return the segment that stands for deleted ones, of which this was the last."""
+        return self._replace(first=self.last, position="", data=None)
+
+
+def live_segment(
+    number: int, event: int, chapter: int, position: str, name: str, attempt: int, data: str | None
+) -> Segment:
+    """Return the segment of a row of the table ``parts``."""
+    count = max(1, len(decode(data or "[]")))
+    return Segment(number, number + count - 1, event, chapter, position, name, attempt, data)
+
+
+def text_of(segments: Iterable[Segment]) -> str:
+    """Return the text of a row."""
+    return "\n".join(f"{encode(head)}\t{data or ''}" for *head, data in segments)
 
 
 def segments_in(text: str) -> Iterator[Segment]:
@@ -62,7 +86,7 @@ def _compact_all(transaction: Transaction, keys: list[int]) -> list[None]:
 
 
 def _insert(transaction: Transaction, key: int, segments: Sequence[Segment]) -> None:
-    text = "\n".join(f"{encode(head)}\t{data or ''}" for *head, data in segments)
+    text = text_of(segments)
     transaction.execute("keep_parts", key, segments[-1].last, len(text.encode()), text)
 
 
@@ -89,7 +113,7 @@ def _compact(transaction: Transaction, key: int) -> None:
     for group, texts in zip(replaced, found, strict=True):
         segments = [segment for (text,) in texts for segment in segments_in(text)]
         if group is dropped:
-            segments = [segments[-1]._replace(first=segments[-1].last, position="", data=None)]
+            segments = [segments[-1].as_gap()]
         transaction.execute("drop_kept_parts", key, group[0], group[-1])
         _insert(transaction, key, _merged(segments))
 

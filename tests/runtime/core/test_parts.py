@@ -156,23 +156,6 @@ async def test_parts_reach_a_client_beside_the_worker(tmp_path: Path, name: str)
         assert [part.ended for part in await rest(parts)] == [True]
 
 
-async def test_nothing_is_left_of_what_steps_sent(tmp_path: Path, name: str) -> None:
-    """Readers have a while to get the last parts, then they are deleted."""
-    _words[name] = ["one"]
-    _doors[name].set()
-    async with connect(tmp_path / "runs.db") as client:
-        execution = await saying.start(name)
-        await execution.result
-        parts, writer = engine_of(client).worker.running.parts, engine_of(client).writer
-        await asyncio.sleep(0)  # that it has ended is stored after its result
-        await writer.drain()
-        assert stored(client) == 2
-        parts._delete_old()
-        parts._delete_old()
-        await writer.drain()
-        assert stored(client) == 0
-
-
 async def test_a_closed_client_ends_its_readers(tmp_path: Path, name: str) -> None:
     """They hear that it is closed, and do not wait for ever."""
     _words[name] = ["one"]

@@ -13,7 +13,6 @@ from osprotocol import Client, Context, connect, workflow
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import chapters
 from osprotocol._foundation import limits
-from osprotocol._runtime.core.pools import parts as live_parts
 from osprotocol.errors import InvalidOptionError
 from tests.conformance.scenarios.discards import break_off
 from tests.conformance.scenarios.stream import read, read_from_each_cursor, say, told
@@ -97,7 +96,7 @@ def test_keep_stream_must_be_a_boolean() -> None:
 
 
 async def test_a_discard_outlives_the_parts_that_are_not_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(live_parts, "_KEPT_S", 0)
+    monkeypatch.setattr(limits, "ENDED_PARTS_MS", 0)
     is_read = asyncio.Event()
 
     async def speak() -> None:

@@ -9,8 +9,9 @@ from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.pools.parts import NUMBERS, LiveParts
+from osprotocol._runtime.core.pools.parts import LiveParts
 from osprotocol._store.interface import Store
+from osprotocol._store.kept_parts import NUMBERS
 from osprotocol._store.reader import Need, Reader
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.annex import split_json

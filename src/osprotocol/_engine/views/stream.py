@@ -17,11 +17,10 @@ from typing import Any, NamedTuple
 from osprotocol._engine.views.events import shown_event
 from osprotocol._engine.views.parts import RunFollower, parts_in
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.core.pools.parts import NO_TRY, NUMBERS
+from osprotocol._runtime.core.pools.parts import NO_TRY
 from osprotocol._store.interface import Reader
-from osprotocol._store.kept_parts import Segment, segments_in
+from osprotocol._store.kept_parts import NUMBERS, Segment, live_segment, segments_in
 from osprotocol._store.transaction import event_of_row
-from osprotocol._values.json import decode
 from osprotocol._values.redaction import PieceRedactor, redact
 from osprotocol.engine import Engine
 from osprotocol.errors import InvalidValueError, RequestNotFoundError
@@ -72,12 +71,18 @@ def parse_cursor(after: object, run_id: str, newest_event: int) -> _Cursor:
 
 @dataclass(slots=True)
 class _Try:
-    """The latest try of a step. `skipped` is the JSON of its parts that the redactor has yet to see."""
+    """The latest try of a step.
+
+    Attributes:
+        may_lack_tail: a gap has come since its last part.
+        skipped: the JSON of its parts that the redactor has yet to see.
+    """
 
     epoch: int
     attempt: int
     redactor: PieceRedactor | None
     has_parts: bool = False
+    may_lack_tail: bool = False
     skipped: list[str] = field(default_factory=list)
 
 
@@ -138,33 +143,52 @@ class StreamReader(RunFollower[StreamItem | Event]):
                 yield shown
 
     def _of_segment(self, segment: Segment) -> Iterator[StreamItem]:
-        first, read, self._number = segment.first, self._number, segment.last
-        self._is_past_known |= first <= self._after.number
-        if not segment.position or (first % NUMBERS and first > max(read, self._after.number) + 1):
+        first, read = segment.first, self._number
+        self._number = segment.last
+        self._is_past_known |= segment.has_parts and first <= self._after.number
+        follows_hole = first % NUMBERS and first > max(read, self._after.number) + 1
+        if follows_hole or not segment.position:
+            for earlier in self._tries.values():
+                earlier.may_lack_tail = True
             yield from self._item(segment, first, _GAP, None)
         if segment.chapter != self._chapter:
             self._chapter, self._tries = segment.chapter, {}
         step, epoch = (segment.position, segment.name), first // NUMBERS
         latest = self._tries.get(step)
+        if latest is None and segment.data is None:  # a gap, or the end of a try whose parts were deleted
+            return
         if latest is None or (latest.epoch, latest.attempt) != (epoch, segment.attempt):
-            may_repeat = segment.attempt > 1 or epoch > self._after.number // NUMBERS
-            may_be_deleted = not self._is_past_known or (segment.attempt == NO_TRY and self._after.event)
-            if latest.has_parts if latest else (may_repeat and segment.position and may_be_deleted):
+            if latest.has_parts if latest else self._may_replace_deleted_parts(segment):
                 yield from self._item(segment, first, _DISCARD, None)
             redactor = None if self._fully is None else PieceRedactor(fully=self._fully)
             latest = self._tries[step] = _Try(epoch, segment.attempt, redactor)
-        latest.has_parts |= segment.data not in (None, "[]")
+        yield from self._parts_of(segment, latest, read)
+
+    def _may_replace_deleted_parts(self, segment: Segment) -> bool:
+        """Return whether the reader may have got an earlier try of this step, now deleted, before it resumed."""
+        if segment.attempt == NO_TRY:
+            return self._after.event > 0
+        may_repeat = segment.attempt > 1 or segment.first // NUMBERS > self._after.number // NUMBERS
+        return may_repeat and not self._is_past_known
+
+    def _parts_of(self, segment: Segment, latest: _Try, read: int) -> Iterator[StreamItem]:
+        """Yield the parts after the number `read`; at the end of a try, the text that its redactor holds back."""
+        if segment.has_parts:
+            latest.has_parts = True
+            latest.may_lack_tail = False
         if _Cursor(segment.event, segment.last, _PART) <= self._after:
             if segment.data is None:
                 latest.skipped.clear()
             elif latest.redactor is not None:
                 latest.skipped.append(segment.data)
         elif segment.data is not None:
-            for number, value in enumerate(parts_in(segment.data, self._fully), first):
+            for number, value in enumerate(parts_in(segment.data, self._fully), segment.first):
                 if number > read:  # compaction may have merged it with parts that were read before
                     yield from self._item(segment, number, _PART, self._visible(latest, value))
-        elif held_back := self._visible(latest, "\n")[:-1]:
-            yield from self._item(segment, first, _PART, held_back)
+        elif not latest.may_lack_tail:  # or what is held back may be the first half of a secret
+            held_back = self._visible(latest, "\n")[:-1]
+            if held_back:
+                yield from self._item(segment, segment.first, _PART, held_back)
 
     def _visible(self, latest: _Try, value: Any) -> Any:
         """Redact a part. The text parts of a try are redacted as one text."""
@@ -197,8 +221,7 @@ def _segments(rows: list[tuple[Any, ...]]) -> Iterator[Segment]:
         if event is None:
             yield from segments_in(data)
         else:
-            last = number if data in (None, "[]") else number + len(decode(data)) - 1
-            yield Segment(number, last, event, chapter, position, name, attempt, data)
+            yield live_segment(number, event, chapter, position, name, attempt, data)
 
 
 async def as_items(

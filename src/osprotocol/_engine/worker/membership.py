@@ -13,6 +13,7 @@ from typing import Any
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.jams import Jams
+from osprotocol._engine.worker.leftover_parts import LeftoverParts
 from osprotocol._engine.worker.versions import (
     columns_for,
     own_definitions,
@@ -25,9 +26,9 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.versions import Definition, Peer, known_in
-from osprotocol._store import restore
+from osprotocol._store import expired_parts, restore
 from osprotocol._store.interface import Store
-from osprotocol._store.queries import ALL_ROWS, scalar
+from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
@@ -39,7 +40,6 @@ from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 _log = logging.getLogger("osprotocol")
 _TAKEOVER_S = 0.5
 _ALONE_S = 1.0
-_RECENT_US = 5_000_000
 _HEARTBEAT_US = 2 * US_PER_S
 
 
@@ -70,6 +70,7 @@ class Membership:
         self._limits = DeployedLimits(worker.writer)
         self._schedules = DeclaredSchedules(worker)
         self._jams = Jams(worker)
+        self._leftover_parts = LeftoverParts(worker)
         self._obeyed: str | None = None
         self._stopped = False
         worker.claimer.on_evicted = self._evicted
@@ -85,6 +86,7 @@ class Membership:
         abandoned = self._abandoned = len(self._worker.threads.abandoned)
 
         def register(transaction: Transaction) -> int:
+            self._leftover_parts.begin(transaction)
             transaction.execute("forget_workers")
             key = int(scalar(transaction.rows("add_worker", worker_id, name, now, now, names)))
             transaction.execute("describe_worker", key, names, accepts)
@@ -146,7 +148,10 @@ class Membership:
             self._publish_workflows()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._reap_dead()
-            await self._on_check(bool(self._living) and self._living[0].key == self._worker.key)
+            is_oldest = bool(self._living) and self._living[0].key == self._worker.key
+            await self._on_check(is_oldest)
+            if is_oldest and not self._stopped:
+                await self._leftover_parts.check()
             if await self._jams.check() and not self._stopped:
                 self._describe()
         except Exception as error:  # noqa: BLE001 - the next check tries again
@@ -328,9 +333,7 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
         ended_as = "stopped" if was_stopping and status == "dead" else status
         transaction.execute("end_worker", key, ended_as, transaction.now)
     claimed = [state.key for state in transaction.states() if state.owner == key]
-    # A worker that stops has deleted its own. Readers may still need those of runs that others have just ended.
-    has_peers = status == "stopped" and transaction.rows("living_workers")
-    transaction.execute("forget_parts", key, transaction.now - _RECENT_US if has_peers else ALL_ROWS)
+    expired_parts.delete_overdue(transaction)  # a script may never live long enough for a sweep
     held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
 
     def release(transaction: Transaction, run: int) -> None:

@@ -13,7 +13,6 @@ from osprotocol._foundation.clock import loop_s
 from osprotocol._foundation.exit import process_exit
 from osprotocol.errors import OSProtocolError
 
-_READERS_S = 2.0
 _LAST_S = 1.0
 """Callbacks and cancelled steps get this long even after the deadline, all together."""
 _PROCESS_CLEANUP_S = 1.5
@@ -69,7 +68,6 @@ class Shutdown:
         with contextlib.suppress(OSProtocolError):
             await worker.writer.drain()  # claims in flight begin, and are then released
         self.begin()
-        may_have_readers = process_exit.is_ours or any(step.parts for step in worker.running.steps)
         if worker.running.steps:
             self._record_stop()
         await worker.wait_until_idle(self.left_s)
@@ -85,7 +83,7 @@ class Shutdown:
             task.cancel()
         if stuck:
             await asyncio.wait(stuck, timeout=min(self.left_s, _LAST_S))
-        await worker.running.parts.close(min(self.left_s / 2, _READERS_S) if may_have_readers else 0)
+        worker.running.parts.close()
         worker.threads.shutdown(wait=False)
         await worker.processes.close()
         process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up

@@ -140,10 +140,8 @@ FROM json_each(?);
 -- name: hold_run
 SELECT 1 WHERE ? IS NULL;
 
--- name: drop_parts
-DELETE FROM parts WHERE rowid IN (
-  SELECT p.rowid FROM json_each(?) JOIN parts p ON p.run = value ->> 0 AND p.position = value ->> 1 AND p.number <= value ->> 2
-) AND data IS NOT '[]';
+-- name: hold_runs
+SELECT NULL, NULL WHERE ? IS NULL;
 
 -- The key of a message is in its topic, from the first comma on.
 -- name: count_unread

@@ -22,10 +22,11 @@
 -- inboxes       The open requests by the names in them; see _engine/views/inbox_index.py. Triggers keep it equal to
 --               the view inbox_entries.
 -- logs          Lines of the runs' logs, bounded per run. `position` is that of the step which `step` names.
--- parts         What running steps send out. Rows of a step are there while it runs and a few seconds longer. `number` is
+-- parts         What running steps send out. Rows of a step are there while it runs and a minute longer. `number` is
 --               that of the first part in the JSON list `data`; a row without one says that the step has ended. Nothing else
 --               depends on this table. In the run's stream, a row follows `event`; without one, it is not in the stream.
 -- kept_parts    What the steps of a run with keep_stream have sent, up to part `number`; see _store/kept_parts.py.
+--               Of other runs, the markers that deleted parts leave; see _store/expired_parts.py.
 -- large_values  JSON that is too large for a record, in parts, by the SHA-256 of the whole: what is the same is there
 --               once.
 -- large_uses    Which run has which of them; a message is a negative number. A value goes with its last use.

@@ -16,18 +16,17 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import loop_s
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.journal import Journal
-from osprotocol._store import kept_parts
-from osprotocol._store.kept_parts import Segment
+from osprotocol._store import expired_parts, kept_parts
+from osprotocol._store.expired_parts import Deletion
+from osprotocol._store.kept_parts import NUMBERS, Segment
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineClosedError
 
-NUMBERS: Final = 10**9
-"""A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
 NO_TRY: Final = 2**31 - 1
-"""The number of a try without parts, which makes readers discard those of the try before. Its row outlives them."""
+"""The number of a try without parts, which makes readers discard those of the try before. It outlives them."""
 _ROUND_S = 0.05
 _FREE = 4
 """After a write of parts, the next one waits this many times as long as the write took."""
@@ -35,8 +34,10 @@ _BYTES_PER_S = 1_048_576
 """If steps send faster than this, the oldest parts are dropped."""
 _BYTES_PER_PART = 100
 """What a part takes in memory besides its JSON."""
-_KEPT_S = 2.0
-"""The least time that readers have to read the last parts of a step that has ended."""
+_BYTES_PER_ROW = 160
+"""What a row takes in the database besides its texts, with its index entry."""
+_DELETION_ROUND_S = 1.0
+"""Parts are deleted up to this much later than they may be, so that many tries share a commit."""
 _COMPACT_AFTER_BYTES, _BYTES_PER_WRITE = 262_144, 2_048
 """A kept stream is compacted when a try ends, and when so much was added. Each write counts as some bytes more."""
 
@@ -138,6 +139,12 @@ class StepParts:
             self._stored_bytes -= size
         return delete_through
 
+    @property
+    def size_bytes(self) -> int:
+        """An estimate of what its stored rows and its end marker take in the database."""
+        row_bytes = _BYTES_PER_ROW + len(self.name) + len(self.position)
+        return self._stored_bytes + (len(self._stored) + 1) * row_bytes
+
 
 class SentParts(deque[tuple[object, bytes]]):
     """The newest parts of a try with their drafts, to be sent again when one draft is withdrawn.
@@ -172,12 +179,12 @@ def _is_too_much(parts: int, size: int) -> bool:
     return parts > limits.PARTS_PER_STEP or size > limits.PART_BYTES_PER_STEP
 
 
-class Deletion(NamedTuple):
-    """The parts of a step up to a number, to be deleted."""
+class _EndedTry(NamedTuple):
+    """Stored parts that wait for their deletion. `ended_s` is on the clock of the event loop."""
 
-    run: int
-    position: str
-    number: int
+    deletion: Deletion
+    ended_s: float
+    size_bytes: int
 
 
 @dataclass(slots=True)
@@ -195,7 +202,7 @@ class _Batch:
                 "add_parts", encode([(*row[:-1], _event_before(transaction, row)) for row in self.rows])
             )
         if self.deletions:
-            transaction.execute("drop_parts", encode(self.deletions))
+            expired_parts.delete(transaction, self.deletions)
 
 
 def _event_before(transaction: Transaction, row: Row) -> int | None:
@@ -245,8 +252,8 @@ class LiveParts:
         self._batch: _Batch | None = None
         self._round = self._in_flight = 0
         self.ended: dict[tuple[int, str], StepParts] = {}
-        self._old: list[Deletion] = []
-        self._older: list[Deletion] = []
+        self._expiring: deque[_EndedTry] = deque()
+        self._expiring_bytes = 0
         self._deletion_timer: asyncio.TimerHandle | None = None
         self._errors = ErrorLog()
 
@@ -325,7 +332,7 @@ class LiveParts:
         self._sending.pop(step, None)
         if step.run.is_over:  # readers see that the run is not here any more
             step.take(is_over=True)
-            self._schedule_deletion(self._row(step, 0, 1, None))
+            self._schedule_deletion(step, self._row(step, 0, 1, None))
             return
         self._take(step, is_over=True)
         if not self.ended:
@@ -341,7 +348,7 @@ class LiveParts:
         if step.is_kept:
             self._keep(mark, [(1, "[]")])
         else:
-            self._next_batch().rows.append(self._row(mark, 0, 1, "[]"))
+            self._next_batch().rows.append(self._row(mark, 0, 1, "[]"))  # deleted with the end marker that follows
         if is_replaced:
             self.store_endings()
 
@@ -353,27 +360,38 @@ class LiveParts:
             step.out.end_group()
             row = self._row(step, step.sent, 1, None)
             self._next_batch().rows.append(row)
-            self._schedule_deletion(row)
+            self._schedule_deletion(step, row)
 
-    def _schedule_deletion(self, last: Row) -> None:
-        """Delete the parts of a try once its readers have had time to read them."""
-        self._old.append(Deletion(last.run, last.position, last.number))
+    def _schedule_deletion(self, step: StepParts, last: Row) -> None:
+        """Delete the parts of a try once its readers have had time to read them, or newer ones need the room."""
+        ended = _EndedTry(Deletion(last.run, last.position, last.number), loop_s(self._loop), step.size_bytes)
+        self._expiring.append(ended)
+        self._expiring_bytes += ended.size_bytes
+        while self._expiring_bytes > limits.ENDED_PART_BYTES:
+            self._delete_oldest()
         if self._deletion_timer is None:
-            self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old)
+            self._delete_expired()
 
-    def _delete_old(self) -> None:
-        if self._older:
-            self._next_batch().deletions += self._older
-        self._older, self._old = self._old, []
-        self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old) if self._older else None
+    def _delete_expired(self) -> None:
+        """Delete the parts whose time is over, and set the timer for the next."""
+        self._deletion_timer = None
+        cutoff_s = loop_s(self._loop) - limits.ENDED_PARTS_MS / 1_000
+        while self._expiring and self._expiring[0].ended_s <= cutoff_s:
+            self._delete_oldest()
+        if self._expiring:
+            wait_s = max(self._expiring[0].ended_s - cutoff_s, _DELETION_ROUND_S)
+            self._deletion_timer = self._loop.call_later(wait_s, self._delete_expired)
 
-    async def close(self, wait_s: float) -> None:
-        """Delete the parts of ended tries, after readers in other processes have had so much time for the last ones."""
-        if wait_s and self._old + self._older:
-            await asyncio.sleep(wait_s)
-        if self._old or self._older:
-            self._next_batch().deletions += self._older + self._old
-            self._older, self._old = [], []
+    def _delete_oldest(self) -> None:
+        oldest = self._expiring.popleft()
+        self._expiring_bytes -= oldest.size_bytes
+        self._next_batch().deletions.append(oldest.deletion)
+
+    def close(self) -> None:
+        """Leave the remaining parts to their readers. Another worker deletes them."""
+        self.store_endings()
+        if self._deletion_timer is not None:
+            self._deletion_timer.cancel()
 
     def _next_batch(self) -> _Batch:
         """Return the batch of the next commit, which can still be extended."""

@@ -1,0 +1,43 @@
+"""Deletes the streamed parts of workers that stopped or died before they could do so themselves."""
+
+from __future__ import annotations
+
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._foundation import limits
+from osprotocol._foundation.clock import loop_s
+from osprotocol._store import expired_parts
+from osprotocol._store.expired_parts import Deletion
+from osprotocol._store.transaction import Transaction
+
+
+class LeftoverParts:
+    """Parts have no timestamp, so each sweep deletes those that the sweep before has already seen."""
+
+    def __init__(self, worker: Worker) -> None:
+        self._worker = worker
+        self._last_seen_by_run: dict[int, int] = {}
+        self._swept_s = loop_s(worker.loop)
+
+    def begin(self, transaction: Transaction) -> None:
+        """Note what is left when this worker registers, for its first sweep."""
+        self._last_seen_by_run = {leftover.run: leftover.last for leftover in expired_parts.find_leftovers(transaction)}
+        self._swept_s = loop_s(self._worker.loop)
+
+    async def check(self) -> None:
+        """Sweep, if readers have had their time since the last sweep."""
+        worker = self._worker
+        if loop_s(worker.loop) - self._swept_s < limits.ENDED_PARTS_MS / 1_000:
+            return
+        with worker.errors.guard("cannot delete the streamed parts that other workers have left"):
+            self._last_seen_by_run = await worker.writer.execute(self._sweep)
+        self._swept_s = loop_s(worker.loop)
+
+    def _sweep(self, transaction: Transaction) -> dict[int, int]:
+        leftovers = expired_parts.find_leftovers(transaction)
+        deletions = []
+        for leftover in leftovers:
+            last_seen = self._last_seen_by_run.get(leftover.run, 0)
+            if leftover.first <= last_seen:
+                deletions.append(Deletion(leftover.run, None, last_seen))
+        expired_parts.delete(transaction, deletions)
+        return {leftover.run: leftover.last for leftover in leftovers}
