@@ -79,6 +79,9 @@ def _operation(method: str, path: str, operation: dict[str, Any]) -> list[str]:
     who = "anyone, even without a token" if permission is Permission.PUBLIC else ", ".join(roles)
     lines = [f"## `{method.upper()} {path}`", "", _text(operation["description"]), "", f"Roles: {who}.", ""]
     parameters = [one for one in operation.get("parameters", []) if one["in"] != "path"]
+    if any(parameter["name"] == "Idempotency-Key" for parameter in parameters):
+        lines += ["Accepts an [`Idempotency-Key`](../http-api.md#repeat-a-request-safely) header.", ""]
+        parameters = [parameter for parameter in parameters if parameter["name"] != "Idempotency-Key"]
     if parameters:
         lines += ["| Parameter | | |", "|---|---|---|"]
         for one in parameters:
