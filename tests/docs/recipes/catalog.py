@@ -19,6 +19,7 @@ class Recipe:
         has_cleanup: its goal must also hold, without a retry, for a run that fails or is cancelled.
         before_retry: removes the cause of a failure that the example shows.
         checks_before_retry: the page says to check for the effect before retrying a step that raised.
+        is_endless: its run never completes, but waits for more messages.
     """
 
     example: str
@@ -31,6 +32,7 @@ class Recipe:
     has_cleanup: bool = False
     before_retry: Callable[[World], None] = lambda world: None
     checks_before_retry: bool = False
+    is_endless: bool = False
 
     def __str__(self) -> str:
         return f"{self.example}, {self.workflow}({', '.join(map(str, self.arguments))})"
@@ -57,6 +59,10 @@ def is_booked_once(world: World) -> bool:
         return bool(connection.exec_driver_sql("SELECT amount FROM entries").all() == [(120,)])
 
 
+def has_every_row(world: World) -> bool:
+    return world.imported == set(world.row_ids)
+
+
 def _messages(name: str, *values: object) -> tuple[Message, ...]:
     return tuple(Message(name, value) for value in values)
 
@@ -70,16 +76,35 @@ async def pay(ctx: Context, order: int) -> None:
 _PRINT = """
 print_in_world = print
 
-def print(product: str, price: int) -> None:
-    print_in_world(product, price)
+def print(*words: object) -> None:
+    print_in_world(*words)
 """
 _SAGA = "concepts: Cleanup and compensation (saga)"
 _CHECKED_OUT = once("charged 7", "ship(7)")
 _BOTH_SHIPPED = once("ship(7)", "ship(8)")
 
 REINDEX = Recipe("workers: Stop a sync step's thread", "reindex", ([1, 2],), once("indexing 1", "indexing 2"))
+IMPORT = Recipe("concepts: Resumable import in chunks", "import_rows", (), has_every_row)
+BATCHES = Recipe(
+    "messages: Process items in batches",
+    "indexer",
+    (),
+    once("indexed 1", "indexed 2", "indexed 3"),
+    messages=(*_messages("changed", 1, 2), Message("changed", 3, after=20)),
+    is_endless=True,
+)
+RATE_LIMIT = Recipe("schedules: Stay below an API's rate limit", "buy_label", (7,), once("paid 7"))
+FAIRNESS = Recipe(
+    "schedules: Fairness between tenants", "sync_tenant", ("ann", [1, 2]), once("pushed ann 1", "pushed ann 2")
+)
+TIME_ZONE = Recipe("schedules: Schedule in a time zone", "close_books", (), once("closed 2025-12-31"), addition=_PRINT)
 RECIPES = (
     REINDEX,
+    IMPORT,
+    BATCHES,
+    RATE_LIMIT,
+    FAIRNESS,
+    TIME_ZONE,
     Recipe("concepts: Make a step idempotent", "pay", (7,), once("paid 7"), addition=_PAY),
     Recipe(
         "concepts: Make a step idempotent (2)", "pay", (7,), once("paid 7"), addition=_PAY, checks_before_retry=True
@@ -146,7 +171,6 @@ EXAMPLES_BY_EXCUSE = {
         "schedules: Drop a run that is late",
         "schedules: Run a periodic task with cron",
         "schedules: Start many runs",
-        "schedules: Stay below an API's rate limit",
         "schedules: When the limit is reached",
         "sync-client: The sync client",
         "values: Catch a step's exception by its type",

@@ -48,15 +48,21 @@ def _definitions_in(code: str) -> str:
 
 
 @contextmanager
-def loaded(example: str, folder: Path, services: dict[str, Any], addition: str = "") -> Iterator[ModuleType]:
-    """Import an example afresh, with the files of its page that it imports. All of them see `services` as globals."""
+def loaded(
+    example: str, folder: Path, services: dict[str, Any], addition: str = "", edit: tuple[str, str] = ("", "")
+) -> Iterator[ModuleType]:
+    """Import an example afresh, with the files of its page that it imports. All of them see `services` as globals.
+
+    `edit` is a text of the example, and what a deploy has put in its place.
+    """
     block = EXAMPLES[example]
     code_by_module = {
         name: _definitions_in(block.files[f"{name}.py"])
         for name in re.findall(r"^from (\w+) import", block.code, re.MULTILINE)
         if f"{name}.py" in block.files
     }
-    code_by_module["recipe"] = _definitions_in(block.code) + addition
+    assert edit[0] in block.code
+    code_by_module["recipe"] = _definitions_in(block.code.replace(*edit)) + addition
     with ExitStack() as stack:
         stack.enter_context(chdir(folder))
         stack.enter_context(mock.patch.dict(known_workflows(), clear=True))

@@ -28,7 +28,8 @@ async def play(recipe: Recipe, disturbance: Disturbance | None, empty: Path) -> 
 
 
 async def problem_of(recipe: Recipe, disturbance: Disturbance | None, trial: Disturbed) -> str | None:
-    if trial.stuck is not None:
+    is_idle = recipe.is_endless and "nobody sends one" in (trial.stuck or "")
+    if trial.stuck is not None and not is_idle:
         return trial.stuck
     if disturbance is not None and isinstance(disturbance.moment, Moment) and not trial.has_struck:
         return "the run never reached this moment"

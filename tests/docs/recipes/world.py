@@ -19,6 +19,7 @@ class World:
         effects: in the order in which they happened.
         on_effect: called in the step, after each line or payment.
         result: that of the run, or of its retry.
+        row_ids, imported: the rows that an import can read, and those that it has written.
     """
 
     page: ModuleType
@@ -27,12 +28,21 @@ class World:
         self.effects: list[str] = []
         self.on_effect = on_effect
         self.result: Any = None
+        self.row_ids = range(3, 4_500, 3)
+        self.imported: set[int] = set()
         self._seen: set[tuple[str, str]] = set()
 
     @property
     def services(self) -> dict[str, Any]:
         """The names through which examples reach it."""
-        return {"print": self._print, "payments": SimpleNamespace(charge=self._charge)}
+        return {
+            "print": self._print,
+            "payments": SimpleNamespace(charge=self._charge),
+            "carrier": SimpleNamespace(buy_label=self._charge),
+            "search": SimpleNamespace(update=self._index),
+            "source": SimpleNamespace(read=self._read),
+            "target": SimpleNamespace(upsert=self._upsert),
+        }
 
     def record(self, effect: str, key: str) -> None:
         if (effect, key) not in self._seen:
@@ -51,6 +61,18 @@ class World:
     def _print(self, *words: object, file: object = None) -> None:
         self.record(" ".join(map(str, words)), current_step().idempotency_key)
         self.on_effect()
+
+    def _index(self, products: list[int]) -> None:
+        for product in products:
+            self._print("indexed", product)
+
+    def _read(self, after_id: int, limit: int) -> list[SimpleNamespace]:
+        return [SimpleNamespace(id=row_id) for row_id in self.row_ids if row_id > after_id][:limit]
+
+    def _upsert(self, rows: list[SimpleNamespace]) -> None:
+        for half in (rows[::2], rows[1::2]):
+            self.imported.update(row.id for row in half)
+            self.on_effect()
 
     def _charge(self, order: int, idempotency_key: str | None = None) -> SimpleNamespace:
         self.record(f"paid {order}", idempotency_key or uuid4().hex)
