@@ -1,6 +1,8 @@
 """An application that calls `connect` under the fixture shares its database, clock and people."""
 
 import asyncio
+import subprocess
+import sys
 import threading
 from contextlib import asynccontextmanager
 from datetime import timedelta
@@ -197,3 +199,22 @@ def test_an_async_test_may_block_the_loop_of_the_application(osp):
             assert (await web.post("/await/3600")).json() == app.state.loop
 
     asyncio.run(main())
+
+
+DECLARED_SCHEDULE = """
+from osprotocol import testing, workflow
+from tests.testing.test_applications import TestClient, make_app
+
+@workflow(schedule="@daily")
+async def nightly(ctx): ...
+
+with testing.blocking() as osp, TestClient(make_app()):
+    osp.clock.advance(3 * 86_400)
+    assert [run.status for run in osp.runs()] == ["completed"] * 3
+"""
+
+
+@pytest.mark.slow
+def test_a_declared_schedule_follows_the_clock(pytestconfig):
+    """In a process of its own, or every later worker would store that schedule."""
+    subprocess.run([sys.executable, "-c", DECLARED_SCHEDULE], cwd=pytestconfig.rootpath, check=True)
