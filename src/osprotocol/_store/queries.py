@@ -128,6 +128,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
     queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
     queries |= read_queries("_store", "timeouts.sql") | read_queries("_store", "outlines.sql")
+    queries |= read_queries("_store", "parts.sql")
     queries |= read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
