@@ -90,7 +90,8 @@ async def scene(client, address, capsys, monkeypatch):
             yield Scene(made, address, capsys, monkeypatch)
             return
         async with serving(made.client, made.services, ServerSettings(port=0)) as settings:
-            monkeypatch.setenv("OSP_TOKEN", made.secrets["operator"])
+            await made.add_person("ada", "operator", "approver", "admin")
+            monkeypatch.setenv("OSP_TOKEN", made.secrets["ada"])
             yield Scene(made, f"http://127.0.0.1:{settings.port}", capsys, monkeypatch)
 
 
@@ -219,9 +220,17 @@ async def commands_take_a_short_id(it):
     copied = short_id(run.id)
     for typed in (copied, copied.upper(), copied[1:], f"...{copied[1:]}"):
         assert run.id in (await it.osp("show", typed))[1]
-    for command in ("logs", "events", "list --parent", "inbox --run", "pause", "resume", "cancel", "fork"):
+    reading = ("logs", "events", "list --parent", "inbox --run")
+    for command in (*reading, "pause", "resume", "cancel", "retry", "fork"):
         code, said = await it.osp(*command.split(), copied)
         assert code == 0, said
+
+
+async def a_run_is_approved_and_deleted_by_its_short_id(it):
+    run = await member.start("asks")
+    assert (await it.osp("approve", short_id(run.id)))[0] == 0
+    await run.wait()
+    assert (await it.osp("delete", short_id(run.id)))[0] == 0
 
 
 async def an_unknown_short_id_is_not_found(it):
@@ -256,6 +265,7 @@ OF_TERMINAL = (
     show_prints_a_title_as_text,
     a_fan_out_hides_its_parent_only_from_scripts_and_filters,
     commands_take_a_short_id,
+    a_run_is_approved_and_deleted_by_its_short_id,
     an_unknown_short_id_is_not_found,
     an_ambiguous_short_id_lists_its_runs,
     a_prefix_comes_first_unless_dots_say_otherwise,

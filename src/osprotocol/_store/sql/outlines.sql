@@ -1,6 +1,6 @@
 -- What a parent shows of its children, and the way back from the short id that it shows.
 
--- From the index of unfinished runs, so that children that have ended cost nothing.
+-- From the index of unfinished runs, between the first and the last child: most children of a long run have ended.
 -- name: outlines_of_unfinished_children
 SELECT {outline} FROM runs r
 WHERE /* indexed */ (ended_at IS NULL) AND parent_id = ?1
