@@ -115,7 +115,7 @@ def test_time_skips_to_a_scripted_answer_while_a_route_awaits_it(osp, web):
 @pytest.mark.slow
 def test_time_does_not_skip_while_a_route_waits_with_a_timeout(osp, web):
     web.post("/await/ask?within_s=0.6")
-    assert osp.runs().items[0].status == "awaiting"
+    assert osp.runs(workflow=hosted_app_job).items[0].status == "awaiting"
 
 
 def test_steps_execute_on_the_loop_of_the_application(osp):
@@ -169,7 +169,7 @@ def test_a_start_works_without_the_lifespan(osp):
 def test_another_url_is_left_alone(osp, tmp_path):
     with TestClient(make_app(tmp_path / "other.db")) as web:
         web.post("/start/ask")
-        assert not osp.runs().items
+        assert not osp.runs(workflow=hosted_app_job).items
 
 
 def test_an_application_that_outlasts_tests_joins_each():
@@ -179,7 +179,7 @@ def test_an_application_that_outlasts_tests_joins_each():
             with testing.blocking() as osp:
                 run_id = web.post("/start/ask").json()
                 osp.clock.advance(DAY_S)
-                assert (web.get(run_id).json(), len(osp.runs().items)) == ("completed", 1)
+                assert (web.get(run_id).json(), len(osp.runs(workflow=hosted_app_job).items)) == ("completed", 1)
         assert web.get(outside).json() != "completed"
 
 
