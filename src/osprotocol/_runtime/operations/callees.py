@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NoReturn
 
 from osprotocol._runtime.calls.describe import unpacked
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import Workflow
@@ -16,16 +18,11 @@ def starts_runs(callee: Any) -> bool:
 
 
 def workflow_call(
-    operation: str, callee: Any, args: tuple[Any, ...], kwargs: dict[str, Any]
+    callee: Any, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[Workflow[..., Any], tuple[Any, ...], dict[str, Any]]:
-    """Return the workflow of a call with all its arguments, so that a `partial` leaves no trace in the journal.
-
-    Raises:
-        InvalidOptionError: it is neither a workflow nor a task.
-    """
+    """Return the workflow of a call with all its arguments, so that a `partial` leaves no trace in the journal."""
     workflow, bound, kwargs = unpacked(callee, (), kwargs)
-    if not isinstance(workflow, Workflow):
-        raise InvalidOptionError(operation, f"needs a @workflow or a @task, not {_with_advice(operation, workflow)}")
+    assert isinstance(workflow, Workflow)
     if bound and isinstance(bound[0], Context):
         bound = bound[1:]  # type checkers demand it in the partial of a workflow; the new run has its own
     return workflow, (*bound, *args), kwargs
@@ -43,8 +40,11 @@ def advice_to_bind(callee: Any) -> str | None:
     return f"each item is one argument, so bind the others, as in ctx.map(partial({bound}), items)"
 
 
-def _with_advice(operation: str, given: object) -> str:
+async def reject_callee(attempt: Attempt, branch: Branch, operation: str, callee: Any) -> NoReturn:
+    """Fail an operation that got no workflow. Failing before its `await` would leave those beside it unawaited."""
+    given = unpacked(callee, (), {})[0]
     name = getattr(given, "__name__", None)
+    problem = f"{given!r:.60}; write {operation}(workflow, arguments)"
     if callable(given) and name not in (None, "<lambda>"):
-        return f"the function {name}; write ctx.step({name}, ...), or decorate it with @task"
-    return f"{given!r:.60}; write {operation}(workflow, arguments)"
+        problem = f"the function {name}; write ctx.step({name}, ...), or decorate it with @task"
+    raise InvalidOptionError(operation, f"needs a @workflow or a @task, not {problem}")

@@ -29,7 +29,7 @@ from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.operations.approvals import ask_approval
-from osprotocol._runtime.operations.callees import advice_to_bind, starts_runs, workflow_call
+from osprotocol._runtime.operations.callees import advice_to_bind, reject_callee, starts_runs, workflow_call
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
@@ -231,13 +231,17 @@ class EmbeddedContext(Context):
         if workflow is _compat.MISSING:
             workflow = _compat.pop_first("ctx.run", "workflow", kwargs)
         if not isinstance(workflow, Workflow):
-            workflow, args, kwargs = workflow_call("ctx.run", workflow, args, kwargs)
+            if not starts_runs(workflow):
+                return ContextOperation(self._attempt, "ctx.run", reject_callee, "ctx.run", workflow)
+            workflow, args, kwargs = workflow_call(workflow, args, kwargs)
         if kwargs or len(args) != len(workflow.parameters._names):
             workflow, args, kwargs = _compat.child_arguments(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.run", run_child, workflow, args, kwargs)
 
     def start(self, workflow: Any, /, *args: Any, **kwargs: Any) -> ContextOperation:
-        workflow, args, kwargs = workflow_call("ctx.start", workflow, args, kwargs)
+        if not starts_runs(workflow):
+            return ContextOperation(self._attempt, "ctx.start", reject_callee, "ctx.start", workflow)
+        workflow, args, kwargs = workflow_call(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.start", start_run, workflow, args, kwargs)
 
     # -------------------------------------------------------------- chapters

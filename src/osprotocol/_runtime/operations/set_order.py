@@ -100,7 +100,7 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
 
 
 def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
-    workflow, args, kwargs = workflow_call("ctx.map", fn, (value,), {})
+    workflow, args, kwargs = workflow_call(fn, (value,), {})
     try:
         data = workflow.parameters.dump_with_losses(args, kwargs)[0]  # its branch reports them
     except InvalidValueError:  # its branch fails with this error
