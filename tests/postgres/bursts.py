@@ -193,6 +193,45 @@ async def timeouts(burst, action):
     await burst.finish(runs)
 
 
+@scenario("event.hang", "event.step_timeout", "current_step.cancelled", timeout=(False,), cancel=(True,))
+async def stopped_steps(burst, is_cancelled):
+    async def hang(number: int) -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            signals.append(current_step().cancelled.is_set())
+
+    signals = []
+    flow = define(hang, task, timeout=10)
+    await burst.open()
+    runs = await burst.start(flow)
+    if is_cancelled:
+        await burst.each(lambda run: run.cancel(), runs)
+    await burst.finish(runs, "cancelled" if is_cancelled else "failed")
+    assert signals == [True] * burst.size
+
+
+@scenario("code.finally", "event.cancel_at_finally")
+async def cancel_during_cleanup(burst):
+    async def tidy(ctx: Context, number: int) -> None:
+        try:
+            await ctx.step(echo, number)
+        finally:
+            await ctx.step(release)
+            await ctx.step(echo, "tidied")
+        await ctx.sleep(1_000)
+
+    async def release() -> None:
+        await may_end.wait()
+
+    flow, may_end = define(tidy), asyncio.Event()
+    await burst.open()
+    runs = await burst.start(flow)
+    await burst.each(lambda run: run.cancel(), runs)
+    may_end.set()
+    await burst.finish(runs, "cancelled")
+
+
 _PROGRAMS = {kind: [draw_work(DrawAll(0), kind)] for kind in KINDS}
 _PROGRAMS["step"] += [one for kind in _IMMEDIATE for one in _PROGRAMS.pop(kind)]
 _PROGRAMS["map"].append(draw_work(DrawAll(0), "map", finishes=True))
