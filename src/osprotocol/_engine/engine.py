@@ -457,13 +457,14 @@ class EmbeddedEngine:
         await self.reporter.check(is_oldest=is_oldest)
         self._note_schedules()
 
-    def catch_up(self) -> None:
+    def catch_up(self, *, has_new_workflows: bool = False) -> None:
         """Do now what would wait for real time, because the engines of a test share a virtual clock."""
         if self.shutdown.has_begun or self._closed:
             return
         self.router.feed._deliver()
         if self._membership is not None:
-            self._membership._publish_workflows()
+            if has_new_workflows:
+                self._membership._publish_workflows()
             self._note_schedules()
             if self.worker.claimer._share.costs:
                 self.worker.claimer.on_peers_changed([])  # or it would leave them their share for a while

@@ -15,12 +15,14 @@ from osprotocol.testing.client import _Activity
 from osprotocol.testing.clock import _CALM_ROUNDS, _LOOK_S, VirtualClock
 from osprotocol.testing.people import People
 from osprotocol.testing.turns import Turns
-from osprotocol.workflow import find_workflow
+from osprotocol.workflow import find_workflow, known_workflows
 
 _REPLY_S = 0.05
 """A loop that takes longer to reply counts as executing a step."""
-_BRIEF_POLLS, _BRIEF_S = 100, 5.0
-"""A brief wait ends after so many polls that find only running steps. Unlike time, that suits a busy machine too."""
+_BRIEF_S, _BRIEF_POLLS = 0.25, 10
+"""A brief wait for running steps lasts this long, and for so many polls: on a busy machine, no step is quick."""
+_BUSY_ENGINE_S = 5.0
+"""It lasts this long if the engines keep committing."""
 _APPLICATION_STEP_S = 2.0
 
 
@@ -49,6 +51,7 @@ class Member:
         self.engine, self.queues = engine, queues
         self.loop, self.thread = asyncio.get_running_loop(), threading.get_ident()
         self._activity = _Activity(engine, people)
+        self._workflows = len(known_workflows())
         self._reply: asyncio.Future[Activity] | None = None
 
     async def poll(self) -> Activity:
@@ -62,7 +65,8 @@ class Member:
 
     def _catch_up(self, reply: Future[Activity]) -> None:
         self.loop.call_soon(self._report, reply, _CALM_ROUNDS)
-        self.engine.catch_up()
+        before, self._workflows = self._workflows, len(known_workflows())
+        self.engine.catch_up(has_new_workflows=before != self._workflows)
 
     def _report(self, reply: Future[Activity], rounds: int) -> None:
         activity = self._activity
@@ -155,7 +159,7 @@ class RestingClock(VirtualClock):
     async def settle_briefly(self) -> bool:
         """Return whether runs come to rest soon. An application must be able to show or cancel a slow step."""
         stopwatch = debugger.Stopwatch()
-        return await self._rest(lambda polls: stopwatch.read() > _BRIEF_S or polls > _BRIEF_POLLS)
+        return await self._rest(lambda polls: stopwatch.read() > (_BRIEF_S if polls > _BRIEF_POLLS else _BUSY_ENGINE_S))
 
     async def settle_earlier_work(self) -> bool:
         """Before a call of the test: return whether runs rest. What the application began may wait for the test."""
