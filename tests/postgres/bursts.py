@@ -196,10 +196,8 @@ async def timeouts(burst, action):
 @scenario("event.hang", "event.step_timeout", "current_step.cancelled", timeout=(False,), cancel=(True,))
 async def stopped_steps(burst, is_cancelled):
     async def hang(number: int) -> None:
-        try:
-            await asyncio.Event().wait()
-        finally:
-            signals.append(current_step().cancelled.is_set())
+        signals.append(current_step().cancelled)
+        await asyncio.Event().wait()
 
     signals = []
     flow = define(hang, task, timeout=10)
@@ -208,7 +206,7 @@ async def stopped_steps(burst, is_cancelled):
     if is_cancelled:
         await burst.each(lambda run: run.cancel(), runs)
     await burst.finish(runs, "cancelled" if is_cancelled else "failed")
-    assert signals == [True] * burst.size
+    assert [signal.is_set() for signal in signals] == [True] * burst.size
 
 
 @scenario("code.finally", "event.cancel_at_finally")
