@@ -63,6 +63,7 @@ from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.provider import API
 from osprotocol._values.large import is_large
 from osprotocol.engine import (
+    Acting,
     EventHead,
     Filter,
     Listener,
@@ -297,13 +298,7 @@ class EmbeddedEngine:
             self.router.watch(state.key, listener)  # awaiting the run checks whether the caller has committed
             return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
 
-        def store(transaction: Transaction) -> tuple[RunState, bool]:
-            claim_for = None if transaction.is_dry else self.worker.claimer.claim_for_new_run
-            state, is_new = accept(transaction, defined, start, options, who, claim_for=claim_for)
-            if is_new and not transaction.is_dry:  # before the commit, because the first callback follows it
-                self.callbacks.remember_options(state.id, options)
-            return state, is_new
-
+        store = partial(self._store_start, defined, start, options, who)  # a closure would add a cell for each
         # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
             store, force_sync=True, is_pure=True, at_once=lambda stored: self.router.watch(stored[0].key, listener)
@@ -312,6 +307,20 @@ class EmbeddedEngine:
             state = await self.find(state.id)  # it may have ended in the same commit
         self._cache_key(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
+
+    def _store_start(
+        self,
+        workflow: Workflow[..., Any],
+        start: c.Start,
+        options: RunOptions | None,
+        who: Acting | None,
+        transaction: Transaction,
+    ) -> tuple[RunState, bool]:
+        claim_for = None if transaction.is_dry else self.worker.claimer.claim_for_new_run
+        state, is_new = accept(transaction, workflow, start, options, who, claim_for=claim_for)
+        if is_new and not transaction.is_dry:  # before the commit, because the first callback follows it
+            self.callbacks.remember_options(state.id, options)
+        return state, is_new
 
     async def check_start(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions, *, is_many: bool

@@ -182,12 +182,7 @@ class Worker:
             attempt.claim.renew(state)
         if is_read:
             attempt.journal.load(events)
-        if not self.accepts:
-            attempt.gate.hold("shutdown")
-        if self._is_interrupted or "interrupt" in attempt.gate.holds:
-            attempt.gate.set_interrupted(self._is_interrupted)
-        if self.claimer.pauses or "queue" in attempt.gate.holds:
-            self._check_pause(attempt)
+        self._apply_holds(attempt)
         self.attempts[state.key] = attempt
         if not is_read:
             attempt.scheduler.set_loading(True)
@@ -198,6 +193,15 @@ class Worker:
             self.judge_cancel(attempt)
         if state.due_at is not None or state.timed_out:
             self.check_timeout(attempt)
+
+    def _apply_holds(self, attempt: Attempt) -> None:
+        """Bring a new or warm attempt up to date with what holds this worker's runs."""
+        if not self.accepts:
+            attempt.gate.hold("shutdown")
+        if self._is_interrupted or "interrupt" in attempt.gate.holds:
+            attempt.gate.set_interrupted(self._is_interrupted)
+        if self.claimer.pauses or "queue" in attempt.gate.holds:
+            self._check_pause(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         from osprotocol._engine.worker.mismatches import find_earlier_patches  # as in `start_code`
