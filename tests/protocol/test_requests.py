@@ -12,6 +12,7 @@ import pytest
 from osprotocol import Request
 from osprotocol._client.responder import Responder
 from osprotocol.errors import NoClientError
+from osprotocol.protocol.request import Approval
 
 
 def asked() -> Request:
@@ -47,3 +48,11 @@ async def test_a_request_that_no_client_read_takes_no_answer() -> None:
     """It says so."""
     with pytest.raises(NoClientError, match="2h8k1r-5 was not read with a client"):
         await pickle.loads(pickle.dumps(bound())).approve()
+
+
+@pytest.mark.parametrize("outcome", ["approved", "rejected", "expired"])
+def test_the_truth_of_an_approval_warns_at_the_line_that_tests_it(outcome):
+    approval = Approval(approved=outcome == "approved", outcome=outcome, timestamp=datetime.now(UTC))
+    with pytest.warns(RuntimeWarning, match=r"test approval\.approved") as warned:
+        assert bool(approval)
+    assert warned[0].filename == __file__

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol
 from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
+from osprotocol import _compat
 from osprotocol._values.attachments import Attachment, attachments_in
 from osprotocol._values.redaction import with_marks
 from osprotocol.documents import File
@@ -263,6 +264,15 @@ class Approval(Wire, Generic[T]):
         """Everyone who voted, or on whose behalf someone voted. Pass it as ``not_by`` to the next approval."""
         names = (name for one in self.responses for name in (one.by, one.on_behalf_of) if name is not None)
         return tuple(dict.fromkeys(names))
+
+    def __bool__(self) -> bool:
+        # It must stay true: released code such as `if approval and not approval.approved` would miss a rejection.
+        _compat.warn(
+            "an Approval is always true, even after a rejection; test approval.approved, call approval.require(), "
+            "or compare it with None",
+            RuntimeWarning,
+        )
+        return True
 
     def require(self) -> Approval[T]:
         """Return this approval if it was approved. Otherwise, raise an error that cancels the run.
