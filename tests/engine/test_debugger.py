@@ -1,5 +1,7 @@
 """A stop in a debugger is no hang, and a debugger that lets the program run hides none."""
 
+import asyncio
+import bdb
 import io
 import pdb
 import sys
@@ -8,7 +10,7 @@ from collections.abc import Callable
 
 import pytest
 
-from osprotocol import Context, testing, workflow
+from osprotocol import Context, step, task, testing, workflow
 from osprotocol._foundation import debugger, limits
 from osprotocol.testing import blocking as fixture
 
@@ -70,3 +72,32 @@ def test_the_fixture_waits_and_nothing_is_blamed(
     with testing.blocking() as osp:
         assert osp.start(debugger_stops, where).status == "completed"
     assert "blocked" not in caplog.text
+
+
+async def test_the_timeout_of_a_step_starts_over_after_a_stop():
+    @task(name="debugger.timed", timeout=10)
+    async def timed() -> None:
+        at_prompt(debugger.is_stopped)  # as the watchdog does
+        await asyncio.Event().wait()
+
+    async with testing.connect(clock=testing.VirtualClock(autojump=False)) as client:
+        execution = await timed.start()
+        await client.clock.advance(19)
+        assert execution.status == "in-progress"
+        await client.clock.advance(1)
+        assert await execution.wait() == "failed"
+
+
+@pytest.mark.parametrize("is_in_step", [True, False])
+def test_nothing_is_retried_after_quit(osp, is_in_step):
+    stops = []
+
+    def quit_at_prompt() -> None:
+        stops.append(None)
+        raise bdb.BdbQuit
+
+    @workflow(name="debugger.quit", retry=2)
+    async def quits(ctx: Context) -> None:
+        await ctx.step(step(retry=2)(quit_at_prompt)) if is_in_step else quit_at_prompt()
+
+    assert (osp.start(quits).wait(), len(stops)) == ("failed", 1)

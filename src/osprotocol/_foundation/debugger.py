@@ -30,6 +30,17 @@ def is_stopped() -> bool:
     return has_prompt
 
 
+def last_stop() -> float:
+    """Return a number that changes whenever a stop is seen. This call does not look for one."""
+    return _seen_at_s
+
+
+def is_quit(error: BaseException) -> bool:
+    """Return whether an error is pdb's ``quit``."""
+    bdb = sys.modules.get("bdb")
+    return bdb is not None and isinstance(error, bdb.BdbQuit)
+
+
 def is_caller() -> bool:
     """Return whether a debugger makes this call, from the thread that it has stopped."""
     return _is_loaded() and _has_prompt(sys._getframe())

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._foundation import limits
+from osprotocol._foundation import debugger, limits
 from osprotocol.errors import RecordedTraceback, TerminalError
 
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
@@ -106,7 +106,7 @@ def is_terminal(error: BaseException, around: frozenset[int] = frozenset()) -> b
     while current is not None and id(current) not in seen:
         seen.add(id(current))
         told: bool | None = getattr(current, "__osp_terminal__", None)
-        if told is not None or isinstance(current, TerminalError):
+        if told is not None or isinstance(current, TerminalError) or debugger.is_quit(current):
             return told is not False
         if isinstance(current, BaseExceptionGroup):
             return all(is_terminal(member, frozenset(seen)) for member in current.exceptions)

@@ -126,3 +126,23 @@ def test_the_bar_keeps_off_a_debuggers_prompt_and_returns(folder: Path, where: s
         assert "━" not in terminal.text.partition("(Pdb) ")[2]
         terminal.type("c\n")
         terminal.expect("━")
+
+
+def test_an_unknown_answer_is_asked_again(asked):
+    asked.type("y\n")
+    asked.expect("Type c to cancel")
+    asked.type("c\n")
+    assert asked.end() == 3
+
+
+def test_the_question_waits_until_the_debugger_continues(folder):
+    (folder / "mails.py").write_text(CODE)
+    (folder / "go").touch()
+    with OnTerminal(folder, "run", "mails.py:debugged", "in_thread") as terminal:
+        terminal.expect("(Pdb) ")
+        terminal.press_ctrl_c()
+        terminal.type("p time.sleep(0.5) or 6 * 7000\n")
+        terminal.expect("42000")
+        assert "(c/l" not in terminal.text
+        terminal.type("c\n")
+        terminal.expect("(c/l")

@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from osprotocol._foundation import debugger
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.failures import error_info
@@ -61,7 +62,7 @@ def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]
     if call.key is not None:
         info[KEY] = call.key
     is_used_up = call.definition.options.at_most_once and not call.is_unstarted
-    if isinstance(error, TerminalError | BudgetExceededError) or is_used_up:
+    if isinstance(error, TerminalError | BudgetExceededError) or is_used_up or debugger.is_quit(error):
         info["terminal"] = True
     if isinstance(error, RetryLater):
         info[RETRY_AFTER] = error.after_ms

@@ -11,6 +11,7 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any
 
+from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_MS, Timer
 from osprotocol._foundation.tasks import within
 from osprotocol._lifecycle import commands as c
@@ -54,6 +55,7 @@ class _TryTimer:
         """Start the timer, as the function starts."""
         clock = self._step.run.owner.clock
         self._blocked_s[self._branch] = 0.0
+        self._last_stop = debugger.last_stop()
         self._due_at = clock.now() + self.ms * US_PER_MS
         self._timer = clock.call_at(self._due_at, self._fire)
 
@@ -66,6 +68,9 @@ class _TryTimer:
 
     def _fire(self) -> None:
         if self._step.returned_at is not None and self._step.returned_at <= self._due_at:
+            return
+        if debugger.is_stopped() or debugger.last_stop() != self._last_stop:
+            self.start()  # a retry would execute the step a second time, beside the one at the breakpoint
             return
         is_own_fault = self._blocked_s[self._branch] * 1_000 > self.ms / 2
         if self._may_extend and not is_own_fault and self._step.run.owner.clock.now() - self._due_at > _LATE_US:

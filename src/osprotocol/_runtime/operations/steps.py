@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, NoReturn
 
 from osprotocol._definition.hooks import step_hooks
+from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
@@ -286,7 +287,8 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
     """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
     attempt, retry = call.attempt, call.definition.options.retry
     _log_failed_try(call, error, failures, trace)
-    if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
+    is_final = isinstance(error, _NEVER_RETRIED) or debugger.is_quit(error)
+    if retry is None or failures > retry.attempts or is_final:
         return False
     call_back = partial(attempt.worker.call_back, attempt.claim.key)
     if isinstance(error, RetryLater):

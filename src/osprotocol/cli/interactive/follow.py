@@ -289,15 +289,19 @@ class Follower:
         return "No new step starts in this process until you answer; other workers continue."
 
     async def _ask_whether_to_cancel(self) -> bool:
+        while debugger.is_stopped():  # noqa: ASYNC110 - a `c` is meant for its prompt, and nothing announces its end
+            await asyncio.sleep(_REFRESH_INTERVAL_S)
         hold = await self._hold_text()
         question = f"\n{hold}\nCancel run {self.execution.id}, or leave it to continue later?"
         async with self._screen_lock:
             try:
                 self.display.hide()
                 line = await self._terminal.ask(f"{question} (c/l, Ctrl-C to stop immediately) ", fresh=True)
+                while (answer := (line or "").strip().lower()) not in ("c", "cancel", "l", "leave", ""):
+                    line = await self._terminal.ask("Type c to cancel the run, or l to leave it: ")
             except OSError:  # the terminal is gone
                 return False
-            return (line or "").strip().lower() in ("c", "cancel")
+            return answer in ("c", "cancel")
 
     async def _cancel(self) -> None:
         note_interruption(False)  # the run's cleanup may fail like any other code
