@@ -4,12 +4,13 @@ import asyncio
 import subprocess
 import sys
 import threading
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
 import httpx2
 import pytest
 from fastapi import FastAPI
+from fastapi.responses import StreamingResponse
 from fastapi.testclient import TestClient
 
 import osprotocol
@@ -72,6 +73,17 @@ def make_app(*url, **options) -> FastAPI:
         except TimeoutError:
             return execution.status
 
+    @app.post("/stream/{kind}")
+    async def stream(kind: str, within_s: float | None = None):
+        async def kinds():
+            with suppress(TimeoutError):
+                async with asyncio.timeout(within_s):
+                    async for item in execution.stream():
+                        yield f"{item.kind} "
+
+        execution = await hosted_app_job.start(kind)
+        return StreamingResponse(kinds())
+
     return app
 
 
@@ -116,6 +128,28 @@ def test_time_skips_to_a_scripted_answer_while_a_route_awaits_it(osp, web):
 def test_time_does_not_skip_while_a_route_waits_with_a_timeout(osp, web):
     web.post("/await/ask?within_s=0.6")
     assert osp.runs(workflow=hosted_app_job).items[0].status == "awaiting"
+
+
+def test_time_skips_while_a_route_streams_a_run(osp, web):
+    assert web.post("/stream/ask").text.split() == ["request", "outcome", "end"]
+
+
+@pytest.mark.slow
+def test_time_does_not_skip_while_a_route_streams_with_a_timeout(osp, web):
+    web.post("/stream/ask?within_s=1")
+    assert osp.runs(workflow=hosted_app_job).items[0].status == "awaiting"
+
+
+@pytest.mark.slow
+def test_the_terminal_puts_a_scripted_person_in_a_group(osp):
+    @workflow
+    async def hosted_app_review(ctx: Context) -> str:
+        return (await ctx.wait_for_approval("Pay?", approvers=["@finance"], timeout=60)).outcome
+
+    arguments = ["user", "add", "mia", "--role", "approver", "--group", "finance"]
+    subprocess.run([sys.executable, "-m", "osprotocol", *arguments], check=True)
+    osp.people.add(Person("mia")).approve()
+    assert osp.start(hosted_app_review).result() == "approved"
 
 
 def test_steps_execute_on_the_loop_of_the_application(osp):

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
 from contextvars import Context
+from functools import partial
 from types import FrameType
 from typing import Any
 
@@ -77,7 +79,7 @@ class _GuestTimer:
 
 
 class GuestWaits:
-    """Skips time while the test waits for the application, and that awaits a run without a timeout."""
+    """Skips time while the test waits for the application, and that awaits or streams a run without a timeout."""
 
     def __init__(self, engine: Any, clock: RestingClock, test_thread: int) -> None:
         self._clock, self._test_thread = clock, test_thread
@@ -85,6 +87,28 @@ class GuestWaits:
         self.task: asyncio.Task[None] | None = None
         engine.notices.on_wait = self._add
         engine.notices.on_pending = lambda: setattr(clock, "follows_real_time", True)
+        for name in ("stream_items", "parts", "events"):
+            setattr(engine, name, partial(self._follow, getattr(engine, name)))
+
+    async def _follow(
+        self, follow: Callable[..., AsyncGenerator[Any]], run_id: str | None, *args: Any
+    ) -> AsyncGenerator[Any]:
+        """Yield what `follow` yields. Time skips only while the reader waits, since it may act on what it has read."""
+        async with aclosing(follow(run_id, *args)) as items:
+            while True:
+                arrived = asyncio.get_running_loop().create_future()
+                if run_id is not None:  # the events of all runs never end
+                    self._clock.follows_real_time = True
+                    self._add(run_id, arrived)
+                try:
+                    item = await anext(items)
+                    while item == []:  # a poll that has found nothing
+                        item = await anext(items)
+                except StopAsyncIteration:
+                    return
+                finally:
+                    arrived.set_result(None)
+                yield item
 
     def _add(self, execution: object, ended: asyncio.Future[None]) -> None:
         self._call_by_wait[ended] = self._call_of_test()
