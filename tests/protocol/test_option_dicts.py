@@ -79,6 +79,7 @@ def test_a_typed_dict_has_every_argument_in_both_spellings(kind):
         ({"retry": {"delay": 1}}, r"\.retry\.delay: is not a known option; did you mean 'delay_ms'"),
         ({"timeout": {"seconds": 1}}, r"\.timeout\.seconds: is not a known option; options are ms, on_timeout"),
         ({"cancel": {1: 1}}, r"\.cancel\.1: is not a known option"),
+        ({"limit": {"concurrency": 1}}, r"\.limit\.concurrency: is not a known option; options are runs"),
         ({"timeout": {}}, r"\.timeout: needs the key 'ms'"),
         ({"timeout": {"ms": "1"}}, r"Timeout\.ms: must be whole milliseconds"),
         ({"retry": {"delayMs": 1, "delay_ms": 2}}, "has both 'delay_ms' and 'delayMs'"),

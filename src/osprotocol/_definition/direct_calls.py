@@ -8,6 +8,7 @@ from osprotocol._definition.queues import DEFAULT_QUEUE
 
 _OPTIONS: Final = ("limit", "retry", "timeout", "at_most_once", "transaction", "process", "raises", "queue", "budget")
 """The options that govern how a call executes."""
+_EARLIER_RUNS: Final = "If earlier runs may continue or be retried, keep the old call for them with ctx.patched"
 
 
 def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:
@@ -19,10 +20,15 @@ def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:
 
 def warning_of_direct_call(wrapper: str, called: str, lost: list[str]) -> str:
     """Return the warning for an undecorated step that calls a function without these of its options."""
+    if wrapper == called:
+        return (
+            f"a decorator calls {called} as a plain function, so these options do not apply: {', '.join(lost)}. "
+            f"Put @task, @step or @workflow above the other decorators. {_EARLIER_RUNS}"
+        )
     is_lambda = wrapper == "<lambda>"
     warning = (
         f"{'a lambda' if is_lambda else wrapper} calls {called} as a plain function, so these options of {called} do "
         f"not apply: {', '.join(lost)}. Bind its arguments with functools.partial instead, as in "
-        f"ctx.map(partial({called}, argument), items), under ctx.patched if earlier runs may continue or be retried"
+        f"ctx.map(partial({called}, argument), items). {_EARLIER_RUNS}"
     )
     return warning if is_lambda else f"{warning}. If the plain call is intended, decorate {wrapper} with @step"

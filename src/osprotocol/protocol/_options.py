@@ -125,10 +125,10 @@ def reject_option(owner: str, name: str, known: Sequence[str]) -> NoReturn:
 def reject_dict(value: object, class_name: str, option: str) -> None:
     """Reject a dict where only an object will do, and show the call of the class to write instead."""
     if isinstance(value, dict):
-        from pydantic.alias_generators import to_snake
-
+        kind = next(kind for kind in Options.__subclasses__() if kind.__name__ == class_name)
+        value = by_python_name(value, kind._parameters(), option)
         shown = {name: "..." if callable(one) or isinstance(one, dict) else repr(one) for name, one in value.items()}
-        arguments = ", ".join(f"{to_snake(str(name))}={one}" for name, one in shown.items())
+        arguments = ", ".join(f"{name}={one}" for name, one in shown.items())
         raise InvalidOptionError(option, f"cannot be a dict; write {class_name}({arguments:.200})") from None
 
 

@@ -132,9 +132,27 @@ async def test_following_the_warning_repeats_no_finished_item(app, has_failed):
         ("ctx.gather(ctx.step(charge, cents) for cents in [1])", "ctx.gather(*operations)"),
         ("ctx.first([ctx.sleep(1)])", "ctx.first(*operations)"),
         ("ctx.map(lambda record: ctx.run(push, 'a', record), [1])", "ctx.map(partial("),
+        ("ctx.map(partial(push, tenant='a'), [1])", "ctx.map(partial(push, tenant), items)"),
         ("ctx.map(push, [('a', 1)])", "ctx.map(partial(push, "),
     ],
 )
 async def test_the_error_for_a_slip_says_what_to_write(app, slip, advice):
     execution = await run(app, f"await {slip}", push())
     assert advice in execution.snapshot.error.message
+
+
+async def test_a_map_whose_results_hide_the_slip_warns(app):
+    (warning,) = await warnings_of(await run(app, "await ctx.map(push, [('a', 1)], return_exceptions=True)", push()))
+    assert "ctx.map(partial(push, tenant), items)" in warning
+
+
+async def test_the_worker_logs_a_lambda_once_for_all_runs(app, caplog):
+    await run(app, LAMBDA, push("task", "retry=1"))
+    await app.start()
+    assert caplog.text.count("ctx.map(partial(push") == 1
+
+
+async def test_a_decorator_above_a_task_is_told_to_move(app):
+    traced = "import functools\n@functools.wraps(push)\nasync def traced(*args):\n    return await push(*args)"
+    execution = await run(app, "await ctx.map(partial(traced, 'a'), [1])", push("task", "retry=1") + traced)
+    assert "above the other decorators" in (await warnings_of(execution))[0]

@@ -66,8 +66,9 @@ def lines_for(edits: Iterable[Edit]) -> Iterator[str]:
         if names.issubset(edit.ignored):
             yield f"If {edit.new} is {edit.old} under a new name, give it {line}; otherwise use ctx.patched(...)"
         else:
+            condition = "Alternatively" if edit.old == edit.new else f"Or, only if {edit.new} is {edit.old} renamed"
             # The price comes first, so that no shortened text offers the option without it.
             yield (
-                f"Alternatively, {_prices.IGNORE_CHANGES}, if you give {edit.new} {line}. "
+                f"{condition}, {_prices.IGNORE_CHANGES}, if you give {edit.new} {line}. "
                 "That suits a reworded text, but never an offset, an id or an amount"
             )

@@ -29,22 +29,26 @@ def workflow_call(
 
 
 def advice_to_bind(callee: Any) -> str | None:
-    """Return what to write if `ctx.map` got a workflow or task that needs more than the item."""
-    if not isinstance(callee, Workflow):
+    """Return what to write if `ctx.map` got a workflow or task that one more argument cannot call."""
+    if not starts_runs(callee):
         return None
-    parameters = callee.parameters
-    required = [name for name in parameters._names if name not in parameters._defaults]
-    if len(required) <= 1:
+    workflow, args, kwargs = workflow_call(callee, (), {})
+    parameters = workflow.parameters
+    left = parameters._names[len(args) :]
+    is_item_taken = bool(left) and left[0] in kwargs
+    missing = [name for name in left[1:] if name not in kwargs and name not in parameters._defaults]
+    if not (is_item_taken or missing):
         return None
-    bound = ", ".join([getattr(callee, "__name__", callee.name), *required[:-1]])
-    return f"each item is one argument, so bind the others, as in ctx.map(partial({bound}), items)"
+    item_index = parameters._names.index(missing[-1] if missing else left[-1])
+    bound = ", ".join([getattr(workflow, "__name__", workflow.name), *parameters._names[:item_index]])
+    return f"each item is one argument, so bind those before it by position, as in ctx.map(partial({bound}), items)"
 
 
 async def reject_callee(attempt: Attempt, branch: Branch, operation: str, callee: Any) -> NoReturn:
     """Fail an operation that got no workflow. Failing before its `await` would leave those beside it unawaited."""
     given = unpacked(callee, (), {})[0]
-    name = getattr(given, "__name__", None)
+    name = getattr(given, "__name__", "")
     problem = f"{given!r:.60}; write {operation}(workflow, arguments)"
-    if callable(given) and name not in (None, "<lambda>"):
+    if callable(given) and name.isidentifier():
         problem = f"the function {name}; write ctx.step({name}, ...), or decorate it with @task"
     raise InvalidOptionError(operation, f"needs a @workflow or a @task, not {problem}")

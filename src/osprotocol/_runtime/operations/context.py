@@ -197,6 +197,8 @@ class EmbeddedContext(Context):
         if isinstance(items, set | frozenset):
             order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, values)
 
+        if advice := advice_to_bind(fn):  # the errors may end up among the results
+            attempt.claim.warn_once(f"no item of this map can start: {advice}")
         operation = self.run if starts_runs(fn) else self.step
 
         def make(number: int) -> ContextOperation:
@@ -209,7 +211,7 @@ class EmbeddedContext(Context):
             group = kind(attempt, branch, len(values), stops=not (return_exceptions or finish))
             outcomes = await group.run(make, max_concurrency, progress)
         except InvalidValueError as error:
-            if advice := advice_to_bind(fn):
+            if advice:
                 raise InvalidValueError(error.what, (*error.problems, ("$", advice))) from None
             raise
         finally:

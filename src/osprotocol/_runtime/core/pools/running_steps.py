@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
@@ -191,7 +192,7 @@ class RunningStep(CurrentStep):
         is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
         if lost and is_wrapper and not self._has_warned_of_direct_call:
             self._has_warned_of_direct_call = True  # what the called function calls in turn is not the wrapper's doing
-            self.run.warn_once(warning_of_direct_call(self.name, name, lost))
+            self.run.owner.on_loop(self._steps.warn_of_code, self.run, warning_of_direct_call(self.name, name, lost))
 
     def _note_wait(self, run_id: str, is_waiting: bool) -> None:
         if is_waiting:
@@ -320,7 +321,16 @@ class RunningSteps:
         self._timer: asyncio.TimerHandle | None = None
         self._recorded_at: WeakKeyDictionary[Claim, int] = WeakKeyDictionary()
         self._errors = ErrorLog()
+        self._warnings: set[str] = set()
         self.parts = LiveParts(writer)
+
+    def warn_of_code(self, run: Claim, warning: str) -> None:
+        """Warn in a run's log, and once in the worker's, since nobody reads the log of a run that completes."""
+        run.warn_once(warning)
+        if warning not in self._warnings:
+            self._warnings.add(warning)
+            about = {"run_id": run.id, "workflow": run.workflow.name, "is_alert": True}
+            logging.getLogger("osprotocol").warning("run %s: %s", run.id, warning, extra=about)
 
     def begin(self, step: RunningStep) -> None:
         """Register a step that starts executing."""
