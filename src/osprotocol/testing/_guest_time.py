@@ -94,21 +94,25 @@ class GuestWaits:
         self, follow: Callable[..., AsyncGenerator[Any]], run_id: str | None, *args: Any
     ) -> AsyncGenerator[Any]:
         """Yield what `follow` yields. Time skips only while the reader waits, since it may act on what it has read."""
-        async with aclosing(follow(run_id, *args)) as items:
-            while True:
-                arrived = asyncio.get_running_loop().create_future()
-                if run_id is not None:  # the events of all runs never end
-                    self._clock.follows_real_time = True
-                    self._add(run_id, arrived)
-                try:
-                    item = await anext(items)
-                    while item == []:  # a poll that has found nothing
-                        item = await anext(items)
-                except StopAsyncIteration:
-                    return
-                finally:
-                    arrived.set_result(None)
-                yield item
+        wait = self._begin_wait(run_id)
+        try:
+            async with aclosing(follow(run_id, *args)) as items:
+                async for item in items:
+                    is_empty_poll = item == []
+                    if not is_empty_poll:
+                        wait.cancel()
+                    yield item
+                    if wait.done():
+                        wait = self._begin_wait(run_id)
+        finally:
+            wait.cancel()
+
+    def _begin_wait(self, run_id: str | None) -> asyncio.Future[None]:
+        wait: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        if run_id is not None:  # the events of all runs never end
+            self._clock.follows_real_time = True
+            self._add(run_id, wait)
+        return wait
 
     def _add(self, execution: object, ended: asyncio.Future[None]) -> None:
         self._call_by_wait[ended] = self._call_of_test()

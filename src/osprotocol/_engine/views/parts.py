@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, Callable
-from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from osprotocol._lifecycle.state import RunState
@@ -93,13 +92,20 @@ class RunFollower(ABC, Generic[T]):
                     self._pause_s = _SOON_S
                     await asyncio.sleep(0)  # or a long stream would block the event loop
                 elif not self.is_over:
-                    with suppress(TimeoutError):
-                        async with asyncio.timeout(None if self._owner in (None, store.owner) else self._pause_s):
-                            await self._wakeup.wait()
+                    await self._wait(must_poll=self._owner not in (None, store.owner))
                     self._pause_s = min(2 * self._pause_s, _LATER_S)
         finally:
             stop()
             del live.run_by_wakeup[self._wakeup]
+
+    async def _wait(self, *, must_poll: bool) -> None:
+        # Not `asyncio.timeout`, which the fixture would take for the reader's own deadline.
+        timer = asyncio.get_running_loop().call_later(self._pause_s, self._wakeup.set) if must_poll else None
+        try:
+            await self._wakeup.wait()
+        finally:
+            if timer is not None:
+                timer.cancel()
 
 
 class PartsReader(RunFollower[Part]):

@@ -46,7 +46,7 @@ def advice_to_bind(callee: Any) -> str | None:
 
 async def reject_callee(attempt: Attempt, branch: Branch, operation: str, callee: Any) -> NoReturn:
     """Fail an operation that got no workflow. Failing before its `await` would leave those beside it unawaited."""
-    given = unpacked(callee, (), {})[0]
+    given: object = unpacked(callee, (), {})[0]
     name = getattr(given, "__name__", "")
     problem = f"{given!r:.60}; write {operation}(workflow, arguments)"
     if callable(given) and name.isidentifier():
