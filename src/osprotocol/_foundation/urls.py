@@ -56,7 +56,7 @@ def without_line_end(address: str) -> str:
 def _warn_of_line_end(path: str) -> None:
     logging.getLogger("osprotocol").warning(
         "the name of the database %r ends in a line break, so programs that omit it use another file; "
-        "stop all of them, and copy it to an unused name with 'osp backup'",
+        "stop all of them, and copy it to an unused name with 'osp backup'; the copy opens as a restored backup",
         path,
     )
 
