@@ -596,6 +596,11 @@ class CurrentStep(ABC):
     def _note_wait(self, run_id: str, is_waiting: bool) -> None:  # noqa: B027 - a user's stand-in needs none
         """Note that the step's code begins or ends a wait for another run."""
 
+    @property
+    def _watches_direct_calls(self) -> bool:
+        """Whether a direct call could lead to a warning."""
+        return False
+
     def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - a user's stand-in needs none
         """Note that the step's code calls a step, task or workflow as a plain function, without these options."""
 

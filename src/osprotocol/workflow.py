@@ -274,15 +274,14 @@ def _with_options(function: Callable[..., Any], options: StepOptions, /, **chang
 
 def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
     """The same function to call, except in a workflow's own code: `ctx.step` calls the one inside."""
-    name, lost = getattr(function, "__name__", options.name), options_in_force(options)
 
     def check_caller() -> None:
         __tracebackhide__ = True
         caller = running.get()
         if isinstance(caller, OwnCode):
             raise caller.refuse(function)
-        if caller is not None:
-            caller._note_direct_call(name, lost)
+        if caller is not None and caller._watches_direct_calls:
+            caller._note_direct_call(getattr(function, "__name__", options.name), options_in_force(options))
 
     if inspect.iscoroutinefunction(function):
 
@@ -559,7 +558,7 @@ class Workflow(Generic[P, R]):
         given |= {"on_complete": on_complete, "on_failed": on_failed, "expires": expires, "queue": queue}
         self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
-        changed.run_options = run_options("with_options", options, given, self.run_options)
+        changed.run_options = run_options("with_options", options or None, given, self.run_options)
         return changed
 
     def _key_of(self, limit: Limit, data: bytes) -> str | None:
@@ -588,7 +587,7 @@ class Workflow(Generic[P, R]):
 
     def _note_direct_call(self) -> None:
         caller = running.get()
-        if caller is None or isinstance(caller, OwnCode):
+        if caller is None or isinstance(caller, OwnCode) or not caller._watches_direct_calls:
             return
         lost = options_in_force(self.options, self.run_options, self._step and self._step.options, queue=self.queue)
         caller._note_direct_call(getattr(self.function, "__name__", self.name), lost)

@@ -34,6 +34,7 @@ def charge() -> None: ...
         (lambda: loose_step(raises=ValueError), r"must be a tuple of exception types, such as \(ValueError,\)"),
         (lambda: loose_step(at_most_once="yes"), "must be True or False"),
         (lambda: loose_workflow(retries=3), "workflow.retries: .* did you mean 'retry'?"),
+        (lambda: loose_workflow(options=0), "or a dict, not 0"),
         (lambda: loose_workflow(options=[3]), "workflow.options: must be RunOptions"),
     ],
 )

@@ -179,7 +179,7 @@ def run_options(
     result = earlier or no_options()
     if isinstance(options, dict):
         result = _changed(owner, result, _keywords_in(owner, options))
-    elif options:
+    elif options is not None:
         raise InvalidOptionError(f"{owner}.options", f"must be RunOptions(...) or a dict, not {options!r:.60}")
     return _changed(owner, result, given)
 

@@ -188,9 +188,13 @@ class RunningStep(CurrentStep):
     def _note_return(self) -> None:
         self.returned_at = self.run.owner.clock.now()
 
-    def _note_direct_call(self, name: str, lost: list[str]) -> None:
+    @property
+    def _watches_direct_calls(self) -> bool:
         is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
-        if lost and is_wrapper and not self._has_warned_of_direct_call:
+        return is_wrapper and not self._has_warned_of_direct_call
+
+    def _note_direct_call(self, name: str, lost: list[str]) -> None:
+        if lost:
             self._has_warned_of_direct_call = True  # what the called function calls in turn is not the wrapper's doing
             self.run.owner.on_loop(self._steps.warn_of_code, self.run, warning_of_direct_call(self.name, name, lost))
 
