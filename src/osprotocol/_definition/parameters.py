@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, RootModel
 from pydantic_core import PydanticSerializationError, from_json, to_jsonable_python
 from typing_extensions import TypedDict
 
-from osprotocol._values.annex import LAST, Annexed, annex_of, notes_in, without_annex
+from osprotocol._values.annex import Annexed, annex_of, has_annex, notes_in, without_annex
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import digest, encode
@@ -35,7 +35,7 @@ Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 def digest_of_input(data: bytes) -> str:
     """Return the input digest for a run's row. Its prefix marks the input as an object of named fields."""
-    return f"{_NAMED}{digest(comparable(data) if data[-1:] in LAST else data)}"
+    return f"{_NAMED}{digest(comparable(data) if has_annex(data) else data)}"
 
 
 class Parameters:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from osprotocol._values.large import with_last_field
+from osprotocol._values.large import has_head, with_last_field
 
 Outcome = Literal["replied", "rejected", "invalid", "ended", "withdrawn"]
 
@@ -20,4 +20,4 @@ def answer_text(message: int, outcome: Outcome, value: str = "null") -> str:
 
 def is_answer_to(text: str, message: int | None) -> bool:
     """Return whether an answer is for that message, without parsing its value."""
-    return text.startswith(f'{{"message":{message},', text[0] == " ")
+    return has_head(text, f'{{"message":{message},')

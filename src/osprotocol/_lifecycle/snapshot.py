@@ -15,7 +15,7 @@ from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import TITLE, RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
-from osprotocol._values.annex import LAST, annex_of
+from osprotocol._values.annex import annex_of, has_annex
 from osprotocol._values.json import decode, reads_stored
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.failures import Reason, reason_of
@@ -234,7 +234,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
     if state.kind == "approval" and state.schema is not None:
         request._editable_annex = annex_of(payload_of(state))
     for text in (state.payload, state.answer):
-        if text and text[-1] in LAST:
+        if text and has_annex(text):
             request = request._with_annex_of(text)
     if request.gate:
         request._annex = annex_of(state.answer or state.payload)

@@ -44,7 +44,7 @@ from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._lifecycle.value_formats import format_of
-from osprotocol._values.annex import LAST, annex_of
+from osprotocol._values.annex import annex_of, has_annex
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import Large, is_large, placeholder_for
 from osprotocol._values.schemas.durations import with_iso_durations
@@ -403,7 +403,8 @@ def add_starters(transition: Transition, command: AddStarters) -> None:
 def _close_with_answer(
     transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
 ) -> None:
-    if (whole := answer.data if type(answer) is Large else answer)[-1:] in LAST:
+    whole = answer.data if type(answer) is Large else answer
+    if has_annex(whole):
         transition.require_format(format_of(whole, request.schema))
     if request.kind != "attention" and is_large(answer):
         answer = placeholder_for(answer.encode())

@@ -47,7 +47,7 @@ from osprotocol._store.quorum import with_eligibility
 from osprotocol._tracing.error_log import is_refusal
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.json import encode
-from osprotocol._values.large import Large, large_value_in
+from osprotocol._values.large import Large, has_large_value, large_value_in
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
 from osprotocol.protocol.run import RunStatus
@@ -552,12 +552,12 @@ class Transaction(ABC):
         for event in events:
             altered.events.append(event)
             self._rows.append((key, event))
-            if event.value is not None and event.value[:1] == " ":
+            if has_large_value(event.value):
                 self._has_large = True
         if decision.requests:
             self._staged_requests.extend(decision.requests)
             for request in decision.requests:
-                if (request.answer is not None and request.answer[:1] == " ") or type(request.payload) is WithFiles:
+                if has_large_value(request.answer) or type(request.payload) is WithFiles:
                     self._has_large = True
 
     def try_apply(self, key: int, command: Command) -> bool:

@@ -20,7 +20,7 @@ from osprotocol.errors import InvalidValueError
 
 Notes: TypeAlias = dict[str, Any]
 
-LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
+_LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
 """What a text with an annex ends with."""
 PROVENANCE: Final = "of"
 """The note on the classes that wrote a value; see `serialization/provenance.py`."""
@@ -57,9 +57,14 @@ def _annex_with(text: bytes) -> str:
     return _MARK + f"{int.from_bytes(data):0{8 * len(data)}b}".translate(_TO_BLANKS)
 
 
+def has_annex(text: str | bytes) -> bool:
+    """Whether a stored value has an annex. No other JSON that we write ends with whitespace."""
+    return text[-1:] in _LAST
+
+
 def annex_of(text: str | bytes | None) -> str:
     """The annex at the end of a JSON text; empty if it has none."""
-    if text is None or text[-1:] not in LAST:
+    if text is None or text[-1:] not in _LAST:
         return ""
     blanks = text[len(text.rstrip()) :]
     found = blanks if isinstance(blanks, str) else blanks.decode()

@@ -10,7 +10,7 @@ Some records hold more than the value, for example how a child run ended. The va
 from __future__ import annotations
 
 import re
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from pydantic_core import from_json
 
@@ -66,6 +66,11 @@ def preview_of(data: bytes) -> Any:
         return None
 
 
+def has_large_value(text: str | None) -> TypeGuard[str]:
+    """Return whether a record refers to a large value, loaded or not."""
+    return text is not None and text[:1] == " "
+
+
 def needs_loading(text: str | None) -> bool:
     """Return whether a record refers to a large value that is not loaded."""
     return text is not None and text[:1] == " " and type(text) is not Large
@@ -88,6 +93,11 @@ def with_last_field(head: str, value: str) -> str:
     if value[:1] != " ":
         return text
     return with_loaded_value(f" {text}", value.data) if isinstance(value, Large) else f" {text}"
+
+
+def has_head(text: str, head: str) -> bool:
+    """Return whether a record that `with_last_field` built begins with `head`."""
+    return text.startswith(head, 1 if has_large_value(text) else 0)
 
 
 def placeholder_in(text: str) -> str:

@@ -34,7 +34,7 @@ from osprotocol._store.transaction import RUN_KEY, Transaction, run_of_row
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context
-from osprotocol._values.annex import LAST
+from osprotocol._values.annex import has_annex
 from osprotocol._values.identity.sets import Reordered, former_of, unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
@@ -89,7 +89,7 @@ class StartCommands:
             starters = (starters + inherited_starters() if started_in else starters) or (caller,)
         has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
         context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
-        format = format_of(data) if data[-1:] in LAST else FIRST_FORMAT
+        format = format_of(data) if has_annex(data) else FIRST_FORMAT
         newer_format = format if format > STABLE_REPLAY else STABLE_REPLAY
         start = c.Start(
             key=0,

@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.records import MARK, WHOLE, Recorded
-from osprotocol._values.annex import LAST, without_annex
+from osprotocol._values.annex import without_annex
 from osprotocol._values.identity.content import Content, as_json
 from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import digest
@@ -20,7 +20,7 @@ from osprotocol.workflow import Workflow
 def child_digest(workflow: Workflow[..., Any], data: bytes) -> str:
     """Return the digest of a child run's input: of its JSON and, after `MARK`, of what the JSON omits."""
     if not workflow.parameters.has_sets:
-        annex = (comparable(data) if data[-1:] in LAST else data)[len(without_annex(data)) :]
+        annex = comparable(data)[len(without_annex(data)) :]
         return f"{old_child_digest(data)}{MARK}{digest(annex)[:WHOLE] if annex else ''}"
     content = Content()  # the JSON of a set has a different order in each process
     parts = content.read(workflow.parameters.load(data)), sorted(map(repr, content.types))

@@ -46,7 +46,7 @@ from osprotocol._runtime.operations.steps import execute_step
 from osprotocol._runtime.replay import COUNTED_DRAWS
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import expanded
+from osprotocol._values.large import expanded, has_large_value
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, InvalidValueError, WrongTaskError
 from osprotocol.protocol._options import duration_ms, given_span
@@ -435,7 +435,7 @@ async def execute(attempt: Attempt) -> Any:
     stored: str | bytes = attempt.replay.input or "null"
     root = attempt.scheduler.root
     assert root is not None
-    if stored[:1] == " ":
+    if has_large_value(attempt.replay.input):
         stored = expanded(await fetched(attempt, root, attempt.replay.take_input()))
     args, kwargs = load_input(attempt, stored)
     try:

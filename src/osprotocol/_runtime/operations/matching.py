@@ -20,7 +20,7 @@ from osprotocol._runtime.operations.lookups import fetch_now, fetched
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import ACCEPTED
 from osprotocol._runtime.signals import BranchStopped, Unwind
-from osprotocol._values.large import expanded
+from osprotocol._values.large import expanded, has_large_value
 from osprotocol._values.serialization.codec import Codec
 
 T = TypeVar("T")
@@ -109,7 +109,7 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         return
     attempt.replay.note_reuse(reused)
     _warn_of_reuse(attempt, branch, reused)
-    if reused.completed.value is not None and reused.completed.value[:1] == " ":
+    if has_large_value(reused.completed.value):
         reused.set_value(await fetched(attempt, branch, reused.completed.value))
     # No start time, so that a reader of the journal knows that nothing was executed here.
     last = reused.completed

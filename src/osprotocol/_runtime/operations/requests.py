@@ -43,7 +43,7 @@ from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store import decisions, messages
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
-from osprotocol._values.annex import LAST, PROVENANCE, annex_of_field, notes_in
+from osprotocol._values.annex import PROVENANCE, annex_of_field, has_annex, notes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol._values.redaction import ALL_SECRET, with_mark
@@ -245,7 +245,7 @@ class _InputCall(RequestCall):
             self.reopen(request, error.problems)
             return None
         head = self.head_of_outcome()
-        if data[-1:] in LAST:
+        if has_annex(data):
             _require_format(self.attempt, self.codec, data)
         if self.codec.has_classes:
             members = self.codec.prepare().members

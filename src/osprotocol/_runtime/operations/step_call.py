@@ -9,7 +9,7 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.records import Recorded
-from osprotocol._values.annex import LAST
+from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
 from osprotocol.workflow import StepDefinition
@@ -50,7 +50,7 @@ class StepCall(DescribedStep):
     def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:
         """Return the record of a result. A large one is committed off the event loop."""
         out = self.attempt.out
-        if data[-1:] in LAST:  # saves a call for most steps
+        if has_annex(data):
             out.require_format_of(data)
         text = data.decode() if len(data) <= LARGE_BYTES else out.storable(data)
         return self.entry("step.completed", text, started_at)

@@ -40,6 +40,7 @@ from osprotocol._runtime.replay import KEY, POSTPONED
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._values.json import decode, encode
+from osprotocol._values.large import has_large_value
 from osprotocol.errors import (
     InvalidValueError,
     NotAwaitedError,
@@ -75,7 +76,7 @@ async def execute_step(
         if recorded.code is None and not definition.origin and call.caller.inherited_closure is None:
             call.caller.note_inherited_closure(call.name)
             warn_of_new_id(attempt)
-        if event.value is not None and event.value[:1] == " ":
+        if has_large_value(event.value):
             event = event._replace(value=await fetched(attempt, branch, event.value))
         if not attempt.journal.replayed(branch, call.position):
             await attempt.scheduler.outcome(branch, call.position)

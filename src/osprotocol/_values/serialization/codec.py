@@ -21,7 +21,7 @@ from pydantic import ValidationError
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol._foundation import limits
-from osprotocol._values.annex import LAST, PROVENANCE, Notes, annex_for, notes_in
+from osprotocol._values.annex import PROVENANCE, Notes, annex_for, has_annex, notes_in
 from osprotocol._values.frames import scalars
 from osprotocol._values.identity.sets import SETS, is_stand_in, with_former, with_sorted_sets
 from osprotocol._values.inspection.columns import without_collections
@@ -215,7 +215,7 @@ class Codec(Generic[T]):
         """
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
             return without_collections(Codec.load, self, data)  # type: ignore[no-any-return]
-        notes = self._restoring(notes_in, data) if data[-1:] in LAST else None
+        notes = self._restoring(notes_in, data) if has_annex(data) else None
         if self.annotation is Any:
             try:
                 value = from_json(data)

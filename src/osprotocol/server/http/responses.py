@@ -19,7 +19,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import as_utf8
 from osprotocol._values.annex import Annexed, annexes_in
 from osprotocol._values.json import decode
-from osprotocol._values.large import WHOLE_BYTES
+from osprotocol._values.large import WHOLE_BYTES, has_large_value
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
 from osprotocol.engine import Engine, Update
@@ -92,9 +92,7 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
     """
     run, requests = update.read(), b",".join([json_of(request) for request in update.requests()])
     result, large = b"null" if update.result is None else update.result.encode(), b"null"
-    preview_value, reference = (
-        preview(update.result) if update.result is not None and update.result[:1] == " " else (None, None)
-    )
+    preview_value, reference = preview(update.result) if has_large_value(update.result) else (None, None)
     if reference is not None:
         result, large = to_json(preview_value), json_of(reference)
         if reference.size <= WHOLE_BYTES:
