@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextvars import Context
 from functools import partial
+from typing import Any
 
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import Wait
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
-from osprotocol.workflow import known_workflows
+from osprotocol.workflow import Workflow, known_workflows
 
 _AHEAD_US = 250_000
 """A slot is fully booked with this much work. Quick tasks share one, so that many are claimed in one commit."""
@@ -54,6 +55,15 @@ class Capacity:
             slots.watch(partial(self._on_wait, name, slots), self._on_step_end if slots.size < concurrency else None)
             if slots.size < concurrency:
                 self.scarce[name] = slots
+
+    def may_lack_room(self, workflow: Workflow[..., Any]) -> bool:
+        """Return False if a run of the workflow surely fits, which is quicker than `fits`. From any thread."""
+        return bool(self.crowded) or workflow._pool in self.scarce
+
+    def limited_workflows(self) -> set[str]:
+        """Return the workflows whose runs need a scarce pool. From any thread."""
+        known = known_workflows().copy()
+        return {name for name, workflow in known.items() if workflow._pool in self.scarce or name in self.crowded}
 
     def fits(self, name: str, room: Room, *, books: bool = False) -> bool:
         """Return whether a run of a workflow can begin. `room` is empty at first. From any thread."""

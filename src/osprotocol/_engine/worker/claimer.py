@@ -5,21 +5,22 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Collection
 from functools import partial
-from math import ceil, inf
+from math import inf
 from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import admission, new_code, overflow
+from osprotocol._engine.runs.compat import old_workers
 from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.capacity import Capacity, Room
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
+from osprotocol._engine.worker.ready_runs import Lanes, Ready, Search
 from osprotocol._engine.worker.warm_runs import WarmRuns
-from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.decide import decide, poison_request
+from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.holds import Hold, hold_on
-from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected, known_in
@@ -27,26 +28,58 @@ from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
-from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.json import digest, encode
 from osprotocol.errors import FencedError, OSProtocolError
-from osprotocol.workflow import known_workflows
+from osprotocol.workflow import Workflow, known_workflows
 
 _RETRY_S = 0.2
 _WORTH_A_COMMIT = 50
 
 
-class Ready(NamedTuple):
-    """The result of a search for ready runs.
+class _Remaining(NamedTuple):
+    """What remains after the runs of one search were claimed.
 
     Attributes:
-        keys: the runs that have been ready longest, across workflows, so that a busy workflow starves no other.
-        has_more: more runs are ready.
-        has_suspects: runs are ready that were in more worker crashes than the search allowed.
+        has_more: this worker should search again as soon as it has a free slot.
+        has_left: it has left runs to other workers, for lack of credit.
     """
 
-    keys: list[int]
-    has_more: bool
-    has_suspects: bool
+    has_more: bool = False
+    has_left: bool = False
+
+
+def _short_journal(transaction: Transaction, run: RunState) -> list[Event]:
+    """Return a run's validated journal; nothing if it is so long that it must be read outside of the commit."""
+    if run.event - run.chapter >= SHORT_JOURNAL_EVENTS:
+        return []
+    events = transaction.journal(run.key)
+    if "run.retrying" in [event.type for event in events]:
+        read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
+    return events
+
+
+def _requeue_if_limited(transaction: Transaction, key: int, workflow: Workflow[..., Any] | None) -> bool:
+    """Send a run back to its queue if the deployed limit or a rate keeps it from beginning. Return whether one does."""
+    if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
+        return True
+    return admission.requeue_if_over_rate(transaction, key)
+
+
+def _is_other_version(run: RunState, workflow: Workflow[..., Any] | None) -> bool:
+    return workflow is not None and run.version not in (None, workflow.version)
+
+
+def _record_claim(
+    transaction: Transaction, owner: int, run: RunState, workflow: Workflow[..., Any] | None, events: list[Event]
+) -> Decision:
+    """Give a run its new owner, and log it if that moves the run to another version. `events` are its journal."""
+    if workflow is None:
+        return transaction.apply(run.key, c.Claim(owner))
+    decision = transaction.apply(run.key, c.Claim(owner, workflow.code, workflow._edition, workflow.options.timeout))
+    may_move_back = workflow.version and run.epoch  # an earlier claim may have been by another version
+    if may_move_back or _is_other_version(run, workflow):
+        new_code.log_move(transaction, decision.state, workflow.version, events)
+    return decision
 
 
 def _workflow_and_expiry(transaction: Transaction, key: int) -> tuple[str, int | None]:
@@ -202,21 +235,27 @@ class Claimer:
 
     def claim_for_new_run(self, transaction: Transaction, start: c.Start) -> c.Claim | None:
         """Return the claim with which a new run can begin here at once; None if it cannot."""
-        host, known = self._host, known_workflows().get(start.workflow)
-        if known is None or not host.accepts or host.key is None:
+        host = self._host
+        workflow = known_workflows().get(start.workflow)
+        if workflow is None or not host.accepts or host.key is None:
             return None
-        if host.queues is not None and (start.queue or known.queue) not in host.queues:
+        if not self._serves(start.queue or workflow.queue):
             return None
         if self.selected is not None and start.workflow not in self.selected:
             return None
-        has_slot = self._free_slots_in(transaction) > 0
-        if has_slot and (self.capacity.crowded or known._pool in self.capacity.scarce):
-            has_slot = self._fits(transaction, known.name, start.expires_at)
-        if not has_slot or not self._is_registered(transaction):
+        if self._free_slots_in(transaction) <= 0:
             return None
-        if (self.pauses or start.expires_at) and self._hold_on(transaction, decide(None, start, transaction.now).state):
+        if self.capacity.may_lack_room(workflow) and not self._fits(transaction, workflow.name, start.expires_at):
             return None
-        return c.Claim(host.key, known.code, known._edition)
+        if not self._is_registered(transaction):
+            return None
+        may_be_held = self.pauses or start.expires_at
+        if may_be_held and self._hold_on(transaction, decide(None, start, transaction.now).state):
+            return None
+        return c.Claim(host.key, workflow.code, workflow._edition)
+
+    def _serves(self, queue: str) -> bool:
+        return self._host.queues is None or queue in self._host.queues
 
     def is_paused(self, run: RunState, load: Load) -> bool:
         """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""
@@ -227,7 +266,9 @@ class Claimer:
         is_paused = self.is_paused(run, transaction.state_if_any)
         hold = hold_on(run, transaction.now if run.started_at is None else None, is_queue_paused=is_paused)
         needs_worker = hold == "timeout" or run.cancel == "asked"
-        return hold if not needs_worker else "queue" if is_paused else None
+        if needs_worker:
+            return "queue" if is_paused else None
+        return hold
 
     def claim_newly_ready(self, transaction: Transaction) -> None:
         """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
@@ -236,32 +277,56 @@ class Claimer:
         overflow.admit_queued_runs(transaction)
         if not host.accepts or host.key is None or not self._is_registered(transaction):
             return
-        ready = [one.state for one in transaction.altered if one.state.ready_at is not None]
-        if not ready:
-            return
+        ready = [altered.state for altered in transaction.altered if altered.state.ready_at is not None]
+        if ready:
+            self._prefetch(transaction, ready)
+            self._claim_share_of(transaction, ready)
+
+    def _prefetch(self, transaction: Transaction, ready: list[RunState]) -> None:
+        """Read at once what the claims of several runs will need."""
         if len(ready) > 1:
             likely = ready[: max(0, self._free_slots_in(transaction))]
             admission.prefetch_for_claims(transaction, likely)
             transaction.preload_journals(likely)
-        credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
+
+    def _claim_share_of(self, transaction: Transaction, ready: list[RunState]) -> None:
+        """Claim those of the newly ready runs for which this worker has the code, the credit and the room."""
+        credit: float = len(ready)  # what `on_commit` will grant for them
+        if self._share.costs:
+            credit += self._credit_in(transaction, is_drained=self._is_drained)
         known = known_workflows()
         for run in ready:
-            if run.workflow not in known or run.format > NEWEST_FORMAT or host.left.get(run.key) == run.event:
+            workflow = known.get(run.workflow)
+            if workflow is None or not self._may_execute(transaction, run, workflow):
                 continue
-            if host.queues is not None and (run.queue or known[run.workflow].queue) not in host.queues:
-                continue
-            if (self.pauses or run.expires_at) and self._hold_on(transaction, run):
-                continue  # a timer cancels it if it has expired: this transaction could no longer pass on its slot
-            if self.selected is not None and not is_selected(run, self.selected, transaction.state_if_any):
-                continue
+            if run.deaths:
+                continue  # a search claims crash suspects, a few at a time
             cost = self._cost_of(run)
-            if self._free_slots_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
-                is_limited = self.capacity.crowded or known[run.workflow]._pool in self.capacity.scarce
-                if is_limited and run.cancel == "none" and not self._fits(transaction, run.workflow, run.expires_at):
-                    continue
+            is_affordable = credit > 0 or not cost
+            if is_affordable and self._book_room(transaction, run, workflow):
                 if transaction.state(run.key).ready_at is not None:  # claiming another run may have changed it
                     self.claim(transaction, run.key)
                 credit -= cost
+
+    def _may_execute(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
+        """Return whether a newly ready run is for this worker, and nothing holds it."""
+        is_left_to_others = self._host.left.get(run.key) == run.event
+        if is_left_to_others or run.format > NEWEST_FORMAT:
+            return False
+        if not self._serves(run.queue or workflow.queue):
+            return False
+        may_be_held = self.pauses or run.expires_at
+        if may_be_held and self._hold_on(transaction, run):
+            return False  # a timer cancels it if it has expired: this transaction could no longer pass on its slot
+        return self.selected is None or is_selected(run, self.selected, transaction.state_if_any)
+
+    def _book_room(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any]) -> bool:
+        """Return whether a run has a slot, and book its thread or process. A cancel does not wait for those."""
+        if self._free_slots_in(transaction) <= 0:
+            return False
+        if run.cancel == "none" and self.capacity.may_lack_room(workflow):
+            return self._fits(transaction, run.workflow, run.expires_at)
+        return True
 
     def _claim_rated(self, transaction: Transaction) -> None:
         """Claim the rate-limited runs that `_claim_ready` chose, before younger runs are admitted."""
@@ -315,49 +380,56 @@ class Claimer:
         spent = sum(costs.get(state.queue or state.workflow, 0) for state, _ in transaction.claimed)
         return self._share.credit(is_drained=is_drained) - spent
 
-    def _claim_ready(self, transaction: Transaction) -> tuple[bool, bool]:
-        """Fill the free slots. Returns whether to search again, and whether runs were left to other workers."""
+    def _claim_ready(self, transaction: Transaction) -> _Remaining:
+        """Fill the free slots: choose the lanes, search them, and claim the crash suspects and then the other runs."""
         self._without_room = ()
         if not self._host.accepts or not self._is_registered(transaction):
-            return False, False
+            return _Remaining()
         slots = self._free_slots_in(transaction)
         if slots <= 0:
-            return True, False  # the search is still to be done
-        queues, costs, credit = self._host.queues, self._share.costs, self._credit_in(transaction)
-        known = [name for name, one in [*known_workflows().items()] if queues is None or one.queue in queues]
-        names = known if credit > 0 else [name for name in known if name not in costs]
-        chosen = None if queues is None else [queue for queue in queues if credit > 0 or queue not in costs]
-        has_left = len(names) < len(known) or len(chosen or ()) < len(queues or ())
-        if not names and not chosen:
-            return False, has_left
-        scarce, crowded = self.capacity.scarce, self.capacity.crowded
-        limited = {name for name, one in [*known_workflows().items()] if one._pool in scarce or name in crowded}
-        self._without_room = limited and {name for name in limited if not self._fits(transaction, name, books=False)}
-        cheapest = min(costs.get(name, 0) for name in (*names, *(chosen or ()))) if costs else 0
-        most = slots if credit >= slots * cheapest or not cheapest else ceil(credit / cheapest)
-        found = self._search(transaction, names, chosen, UNSUSPECTED, min(most, self._portion))
-        has_more = found.has_suspects and self._claim_suspects(transaction, names, chosen)
+            return _Remaining(has_more=True)  # the search is still to be done
+
+        costs = self._share.costs
+        credit = self._credit_in(transaction)
+        served = Lanes.of_queues(self._host.queues)
+        lanes = served if credit > 0 else served.only_free(costs)
+        has_left_lanes = lanes != served
+        if not lanes.names:
+            return _Remaining(has_left=has_left_lanes)
+        limited = self.capacity.limited_workflows()
+        self._without_room = {name for name in limited if not self._fits(transaction, name, books=False)}
+
+        most = min(lanes.affordable_runs(slots, credit, costs), self._portion)
+        found = self._search(transaction, lanes, UNSUSPECTED, most)
+        has_claimed_suspects = found.has_suspects and self._claim_suspects(transaction, lanes)
+        remaining = self._claim_found(transaction, found, credit, may_lack_room=bool(limited))
+        return _Remaining(remaining.has_more or has_claimed_suspects, remaining.has_left or has_left_lanes)
+
+    def _claim_found(self, transaction: Transaction, found: Ready, credit: float, *, may_lack_room: bool) -> _Remaining:
+        """Claim runs until one has no room, and size the next search by how far that went."""
         self._portion = min(2 * self._portion, self._most_at_once)
+        has_left = False
         for taken, key in enumerate(found.keys):
             if self._free_slots_in(transaction) <= 0:
-                return True, has_left
-            if limited and not self._fits(transaction, *_workflow_and_expiry(transaction, key)):
+                return _Remaining(has_more=True, has_left=has_left)
+            if may_lack_room and not self._fits(transaction, *_workflow_and_expiry(transaction, key)):
                 self._portion = 2 * taken + 2  # a search loads and locks all that it finds
-                return True, has_left
-            if (cost := self._take(transaction, key, credit)) is not None:
-                credit -= cost
-            else:
+                return _Remaining(has_more=True, has_left=has_left)
+            cost = self._take(transaction, key, credit)
+            if cost is None:
                 has_left = True
+            else:
+                credit -= cost
         # Runs that other workers have locked are theirs to claim, or to report as ready again.
-        return has_more or (found.has_more and bool(found.keys)), has_left
+        return _Remaining(has_more=found.has_more and bool(found.keys), has_left=has_left)
 
-    def _claim_suspects(self, transaction: Transaction, names: list[str], chosen: list[str] | None) -> bool:
+    def _claim_suspects(self, transaction: Transaction, lanes: Lanes) -> bool:
         """Claim the crash suspects that may begin now. Returns whether there were any."""
         found = 0
         for deaths, most in self._suspects.slots_by_deaths().items():
             slots = min(most, self._free_slots_in(transaction))
             if slots > 0 and not (deaths is PRIME_SUSPECTS and found):
-                for key in self._search(transaction, names, chosen, deaths, slots).keys:
+                for key in self._search(transaction, lanes, deaths, slots).keys:
                     self._take(transaction, key, inf)
                     found += 1
         return found > 0
@@ -379,71 +451,31 @@ class Claimer:
             self.claim(transaction, key)
         return cost
 
-    def _search(
-        self, transaction: Transaction, names: list[str], chosen: list[str] | None, deaths: range, most: int
-    ) -> Ready:
-        """Return the oldest ready runs that this worker may execute, except those left to others.
-
-        They are of the workflows in `names`; or, if their start chose a queue, in one of the `chosen` (None for all).
-        """
-        host, selected, known = self._host, self.selected, [*known_workflows()]
+    def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, most: int) -> Ready:
+        """Return the oldest ready runs in the lanes, except those without room, paused, left to others or damaged."""
         if self._without_room:
-            names, known = ([name for name in some if name not in self._without_room] for some in (names, known))
-        if pauses := self.pauses:
-            if chosen is None:  # the worker of a test has all queues
-                chosen = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
-            held = {name for name, one in [*known_workflows().items()] if pauses.holding(name, one.queue)}
-            names = [name for name in names if name not in held]
-            known, chosen = pauses.others("workflow", known), pauses.others("queue", chosen)
-        among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most, encode(chosen)
-        if selected is None:
-            rows = transaction.rows("ready_runs", encode(names), *among, encode(known))
-        else:
-            own, all_own = (encode([name for name in some if name in selected]) for some in (names, known))
-            rows = transaction.rows("ready_runs", own, *among, all_own)
-            if not selected.issuperset(known):
-                rest, all_rest = (encode([name for name in some if name not in selected]) for some in (names, known))
-                rows += transaction.rows("ready_children", rest, *among, all_rest, encode(list(selected)))
-        runs = sorted(run for found, _, _ in rows for run in decode(found))
-        has_more = len(runs) > most or any(more for _, more, _ in rows)
-        return Ready([key for _, key in runs[:most]], has_more, any(suspects for _, _, suspects in rows))
+            lanes = lanes.only_workflows(lambda name: name not in self._without_room)
+        if self.pauses:
+            lanes = lanes.only_unpaused(transaction, self.pauses)
+        skipped = [*self._host.left.copy(), *self.unusable]
+        return Search(lanes, self.selected, deaths, skipped, most).run(transaction)
 
     def claim(self, transaction: Transaction, key: int) -> None:
         """Claim a run: change its owner and epoch, and read its journal if that is short, in this transaction."""
-        assert self._host.key is not None
+        owner = self._host.key
+        assert owner is not None
         try:
-            state = transaction.state(key)
-            if (self.pauses or state.expires_at or state.open_requests) and (hold := self._hold_on(transaction, state)):
-                if hold == "queue":  # that of an ancestor, which no search can tell
-                    self._host.left[key] = state.event
-                else:  # an older release takes every cleanup for ready, which any event of ours corrects
-                    transaction.apply(key, c.TimerDue() if hold == "expiry" else c.Note("run.status"))
-                    transaction.keep()
+            run = transaction.state(key)
+            if self._set_aside_if_held(transaction, run) or old_workers.hold_overlooked_poison(transaction, run):
                 return
-            if state.deaths >= limits.DEATHS_BEFORE_POISON and state.cancel == "none":
-                # A release up to 0.2.0 recovered it, and cannot read the count of a run in a later format.
-                transaction.apply(key, poison_request(transaction.next_request_key(), state.deaths))
-                transaction.keep()
+            events = _short_journal(transaction, run)
+            workflow = known_workflows().get(run.workflow)
+            if self._is_for_other_code(transaction, run, workflow):
+                self._host.left[key] = run.event
                 return
-            events = transaction.journal(key) if state.event - state.chapter < SHORT_JOURNAL_EVENTS else []
-            if "run.retrying" in [event.type for event in events]:
-                read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
-            workflow = known_workflows().get(state.workflow)
-            code, edition = ("", "") if workflow is None else (workflow.code, workflow._edition)
-            timeout = None if workflow is None else workflow.options.timeout
-            is_other_version = workflow is not None and state.version not in (None, workflow.version)
-            if (is_other_version and self._has_matching_worker(transaction, state)) or (
-                self.other_codes and state.wake and new_code.is_woken_for_other(transaction, state, edition)
-            ):
-                self._host.left[key] = state.event
+            if _requeue_if_limited(transaction, key, workflow):
                 return
-            if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
-                return
-            if admission.requeue_if_over_rate(transaction, key):
-                return
-            decision = transaction.apply(key, c.Claim(self._host.key, code, edition, timeout))
-            if workflow is not None and (is_other_version or (workflow.version and state.epoch)):
-                new_code.log_move(transaction, decision.state, workflow.version, events)
+            decision = _record_claim(transaction, owner, run, workflow, events)
         except FencedError:
             return
         except Exception as error:
@@ -454,6 +486,32 @@ class Claimer:
             return
         transaction.keep()
         transaction.claimed.append((decision.state, [*events, *decision.events]))
+
+    def _set_aside_if_held(self, transaction: Transaction, run: RunState) -> bool:
+        """Return whether something holds a ready run. If so, keep the next search from finding it again."""
+        may_be_held = self.pauses or run.expires_at or run.open_requests
+        if not may_be_held:
+            return False
+        match self._hold_on(transaction, run):
+            case None:
+                return False
+            case "queue":  # that of an ancestor, which no search can tell
+                self._host.left[run.key] = run.event
+            case "expiry":
+                transaction.apply(run.key, c.TimerDue())
+                transaction.keep()
+            case _:
+                old_workers.correct_readiness(transaction, run)
+        return True
+
+    def _is_for_other_code(self, transaction: Transaction, run: RunState, workflow: Workflow[..., Any] | None) -> bool:
+        """Return whether another worker has the run's own version, or the newer code for which the run was woken."""
+        if _is_other_version(run, workflow) and self._has_matching_worker(transaction, run):
+            return True
+        if not self.other_codes or not run.wake:
+            return False
+        edition = "" if workflow is None else workflow._edition
+        return new_code.is_woken_for_other(transaction, run, edition)
 
     def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether another worker has the version that a run started with, and has not given up on the run."""

@@ -1,0 +1,1 @@
+"""What starts and claims do only because of earlier releases."""
