@@ -279,22 +279,11 @@ class EmbeddedEngine:
     ) -> Update:
         self._check_open()
         defined = find_workflow(workflow) if isinstance(workflow, str) else workflow
-        if self._membership is None:
-            reject_functions(options)
-        else:
-            self._membership.before_start(defined.name)
-            if options is not None and options.has_functions:
-                self.worker.check_options(defined, options)
+        self._prepare_start(defined, options)
         who = acting.get()
         start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
         if options is not None and options.connection is not None:
-            if len(data) > limits.PAYLOAD_BYTES:
-                what = f"input of workflow {defined.name!r} in your own transaction"
-                raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
-            start = start._replace(input=data.decode())  # all of it in the one statement
-            state = await accept_within(
-                self.store, self.readers, self.writer, defined, start, options, self.clock.now()
-            )
+            state = await self._store_in_callers_transaction(defined, start, data, options)
             self.router.watch(state.key, listener)  # awaiting the run checks whether the caller has committed
             return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
 
@@ -307,6 +296,24 @@ class EmbeddedEngine:
             state = await self.find(state.id)  # it may have ended in the same commit
         self._cache_key(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
+
+    def _prepare_start(self, workflow: Workflow[..., Any], options: RunOptions | None) -> None:
+        """Let this process's worker get ready for the workflow, and reject functions that no worker would call."""
+        if self._membership is None:
+            reject_functions(options)
+            return
+        self._membership.before_start(workflow.name)
+        if options is not None and options.has_functions:
+            self.worker.check_options(workflow, options)
+
+    async def _store_in_callers_transaction(
+        self, workflow: Workflow[..., Any], start: c.Start, data: bytes, options: RunOptions
+    ) -> RunState:
+        if len(data) > limits.PAYLOAD_BYTES:
+            what = f"input of workflow {workflow.name!r} in your own transaction"
+            raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
+        start = start._replace(input=data.decode())  # all of it in the one statement
+        return await accept_within(self.store, self.readers, self.writer, workflow, start, options, self.clock.now())
 
     def _store_start(
         self,

@@ -56,11 +56,6 @@ def queue_of(workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str:
     return encode([limit.name or workflow.name, workflow._key_of(limit, data)])
 
 
-def queue_in_use(transaction: Transaction, start: c.Start) -> str | None:
-    """Return the queue of a start, as an earlier release spelled it for as long as a run has a slot there."""
-    return start.former_line if start.former_line and count_taken_slots(transaction, start.former_line) else start.line
-
-
 def main_queue(queue: str) -> str:
     """Return the queue to which a side queue belongs; for any other queue, that queue."""
     return queue.removesuffix(SIDE)

@@ -5,14 +5,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
-from operator import attrgetter
 from typing import Any
 
 from osprotocol._client.calling_run import calling_run_id
-from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs import admission, overflow
+from osprotocol._engine.runs.compat import old_workers, unsorted_sets
 from osprotocol._engine.runs.retry_fork import retry_child
 from osprotocol._foundation.clock import US_PER_MS, Clock
 from osprotocol._foundation.frozen_time import real_instant
@@ -21,11 +20,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.active_clock import is_timed
 from osprotocol._lifecycle.decide import decide
-from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.labels import INHERITED, inherited
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
 from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, QUEUE, TITLE, Event, RunState
-from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._runtime.records import Previous
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
@@ -34,8 +32,6 @@ from osprotocol._store.transaction import RUN_KEY, Transaction, run_of_row
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context
-from osprotocol._values.annex import has_annex
-from osprotocol._values.identity.sets import Reordered, former_of, unsorted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
 from osprotocol.engine import Acting, inherited_starters
@@ -43,8 +39,6 @@ from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.workflow import Workflow
 
-_newer = attrgetter(*NEWER_OPTIONS)
-_newer_defaults = attrgetter(*NEWER_OPTIONS.keys() - {"queue"})  # a workflow's own queue is not stored with its runs
 _US = timedelta(microseconds=1)
 
 
@@ -70,69 +64,100 @@ class StartCommands:
         inherits the starters of the run that makes the call, and that person counts only if there is no other starter.
         Only such a start joins the trace of the current span, and records the calling run.
         """
-        options, default = options or no_options(), workflow.options
-        cancel, limit = options.cancel or default.cancel, options.limit or default.limit
-        if len(data) > LARGE_BYTES:
+        options = options or no_options()
+        declared = workflow.options
+        is_large = len(data) > LARGE_BYTES
+        if is_large:
             self._writer.expect_large()
-        policy = policy_text(
-            options.timeout or default.timeout,
-            options.retry or default.retry,
-            cancel,
-            limit,
-            options.budget or default.budget,
-        )
-        starters: tuple[str, ...] = () if by is None else (by,)
-        if options.by is not None or default.by is not None:
-            starters += (*options.starters, *default.starters)
         started_in = None if caller is None else calling_run_id()
-        if caller is not None:
-            starters = (starters + inherited_starters() if started_in else starters) or (caller,)
-        has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
-        context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
-        format = format_of(data) if has_annex(data) else FIRST_FORMAT
-        newer_format = format if format > STABLE_REPLAY else STABLE_REPLAY
         start = c.Start(
             key=0,
             id=self._ids.run_id(self._clock.now()),
             workflow=workflow.name,
             version=workflow.version,
-            input=data.decode() if len(data) <= LARGE_BYTES else placeholder_for(data),
+            input=placeholder_for(data) if is_large else data.decode(),
             input_digest=digest_of_input(data),
-            former_input=data.former if type(data) is Reordered else None,
-            policy=with_starters(policy, starters) if starters else policy,
-            labels=labels_of(workflow, data, options) if has_labels else "{}",
+            former_input=unsorted_sets.former_input(data),
+            policy=_policy_of(options, declared, _starters_of(options, declared, by, caller, started_in)),
+            labels=_labels_of(workflow, data, options),
             idempotency_key=options.idempotency_key,
-            judged=cancel is not None and any(one and one.before_cancel for one in (cancel, default.cancel)),
-            start_at=None if options.start_at is None else self._instant(options.start_at),
-            line=None if limit is None else admission.queue_of(workflow, data, limit),
-            limit_source=None
-            if limit is None
-            else OWN_LIMIT
-            if options.limit
-            else admission.source_of(workflow, limit),
-            head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
-            trace_context=context and under(context),
-            started_in=started_in,
-            has_declared_timeout=None if default.timeout is None else options.timeout is None,
-            start_functions=_deciding_functions(options, default) if options.retry or options.cancel else None,
-            format=newer_format if any(_newer(options) + _newer_defaults(default)) else format,
-        )
-        if options.limit and "{" in (start.line or ""):  # under a workflow's limit, workers move the older runs
-            start = start._replace(former_line=unsorted(admission.queue_of, workflow, former_of(data), options.limit))
-        expires, keep_ms = options.expires or default.expires, workflow._keep_ms
-        if options.queue is None and expires is None and keep_ms is None:
-            return start
-        return start._replace(
             queue=options.queue,
-            expires_at=None if expires is None else max(1, self._instant(expires)),  # 0 means "not"
-            keep_us=None if keep_ms is None else max(keep_ms * US_PER_MS, DELETE_EVERY_US),
-            format=newer_format,
+            start_at=None if options.start_at is None else self._instant(options.start_at),
+            head_start=(options.head_start_ms or declared.head_start_ms) * US_PER_MS,
+            trace_context=None if caller is None else _under_current_span(),
+            started_in=started_in,
+            has_declared_timeout=None if declared.timeout is None else options.timeout is None,
+            format=old_workers.format_of_start(workflow, data, options),
         )
+        start = _with_functions(start, options, declared)
+        start = _with_limit(start, workflow, data, options)
+        return self._with_lifetime(start, options.expires or declared.expires, workflow._keep_ms)
+
+    def _with_lifetime(self, start: c.Start, expires: datetime | timedelta | None, keep_ms: int | None) -> c.Start:
+        """Add by when the run must begin, and how long it is kept after its end."""
+        if expires is None and keep_ms is None:
+            return start
+        expires_at = None if expires is None else max(1, self._instant(expires))  # 0 means "not"
+        keep_us = None if keep_ms is None else max(keep_ms * US_PER_MS, DELETE_EVERY_US)
+        return start._replace(expires_at=expires_at, keep_us=keep_us)
 
     def _instant(self, moment: datetime | timedelta) -> int:
         if isinstance(moment, timedelta):
             return self._clock.now() + moment // _US
         return real_instant(moment, self._clock)
+
+
+def _starters_of(
+    given: RunOptions, declared: RunOptions, by: str | None, caller: str | None, started_in: str | None
+) -> tuple[str, ...]:
+    """Return the people who start a run, by the rules of `StartCommands.build`."""
+    starters: tuple[str, ...] = () if by is None else (by,)
+    if given.by is not None or declared.by is not None:
+        starters += (*given.starters, *declared.starters)
+    if caller is None:
+        return starters
+    if started_in:
+        starters += inherited_starters()
+    return starters or (caller,)
+
+
+def _policy_of(given: RunOptions, declared: RunOptions, starters: tuple[str, ...]) -> str:
+    """Return the stored policy of a run. Each option of the start replaces that of the workflow."""
+    policy = policy_text(
+        given.timeout or declared.timeout,
+        given.retry or declared.retry,
+        given.cancel or declared.cancel,
+        given.limit or declared.limit,
+        given.budget or declared.budget,
+    )
+    return with_starters(policy, starters) if starters else policy
+
+
+def _under_current_span() -> str | None:
+    """Return the trace context of a run that the caller's span causes; None outside of a span."""
+    may_be_traced = API in sys.modules or given_context.get()
+    context = caller_context() if may_be_traced else None
+    return context and under(context)
+
+
+def _with_limit(start: c.Start, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> c.Start:
+    """Add the queue in which the run waits for its limit, and where that limit comes from."""
+    limit = options.limit or workflow.options.limit
+    if limit is None:
+        return start
+    queue = admission.queue_of(workflow, data, limit)
+    if options.limit is None:
+        return start._replace(line=queue, limit_source=admission.source_of(workflow, limit))
+    former_queue = unsorted_sets.former_queue(queue, workflow, data, limit)
+    return start._replace(line=queue, limit_source=OWN_LIMIT, former_line=former_queue)
+
+
+def _with_functions(start: c.Start, given: RunOptions, declared: RunOptions) -> c.Start:
+    """Add what other processes must know about ``before_cancel`` and ``should_retry``, which cannot be stored."""
+    if not (given.retry or given.cancel or declared.cancel):
+        return start
+    is_judged = any(cancel and cancel.before_cancel for cancel in (given.cancel, declared.cancel))
+    return start._replace(judged=is_judged, start_functions=_deciding_functions(given, declared))
 
 
 def _deciding_functions(given: RunOptions, declared: RunOptions) -> str | None:
@@ -160,7 +185,7 @@ def start_child(
         keep_us=None,  # it is deleted with its parent, whose replay or retry may need it
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
         line=admission.queue_of_child(
-            transaction, start.line and admission.queue_in_use(transaction, start), parent.key
+            transaction, unsorted_sets.with_queue_in_use(transaction, start).line, parent.key
         ),
     )
     return transaction.apply(None, start).state if previous is None else retry_child(transaction, start, previous)
@@ -176,8 +201,11 @@ def inheriting(start: c.Start, stored: str) -> c.Start:
     return start._replace(labels=encode(labels), format=max(start.format, STABLE_REPLAY))
 
 
-def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
+def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
     """Return the stored labels of a new run, including its title and queue."""
+    has_labels = options.labels or workflow.options.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
+    if not has_labels:
+        return "{}"
     labels = {**workflow.options.labels, **options.labels}
     if names := (*workflow.options.inherited_labels, *options.inherited_labels):
         labels[INHERITED] = INHERITED.join(dict.fromkeys(names))
@@ -220,7 +248,7 @@ def accept(
     if start.idempotency_key is not None:
         start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
     if start.idempotency_key is not None or start.line is not None:  # most starts have neither
-        start = start._replace(line=admission.queue_in_use(transaction, start)) if start.former_line else start
+        start = unsorted_sets.with_queue_in_use(transaction, start)
         existing = _existing_run(transaction, workflow, start, when_full or _when_full_of(workflow, options))
         if existing is not None:
             command = _add_starters_command(start, existing)
@@ -285,7 +313,7 @@ def _check_same_input(
         digest = next((str(digest) for _run, digest in joined), start.input_digest)
     if digest == start.input_digest:
         return
-    if start.former_input and digest == digest_of_input(start.former_input):
+    if unsorted_sets.is_former_digest(start, digest):
         return
     if digest == existing.input_digest:  # of a start that joined a run with another input, only the digest is stored
         first = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
