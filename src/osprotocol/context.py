@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -10,7 +9,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._definition import transactions
-from osprotocol._lifecycle.labels import visible
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol.errors import InvalidOptionError, NoClientError
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -586,7 +585,7 @@ class CurrentStep(ABC):
     @property
     def labels(self) -> dict[str, str]:
         """A copy of the labels of the step's run."""
-        return visible(json.loads(self._labels))
+        return RunLabels.parse(self._labels).user
 
     @property
     def arguments(self) -> dict[str, Any]:

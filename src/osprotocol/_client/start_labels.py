@@ -9,7 +9,7 @@ from typing import Any
 
 from osprotocol._definition import hooks
 from osprotocol._definition.callables import qualified_name
-from osprotocol._lifecycle.labels import inherited
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, _is_uuid, _problem_of_labels
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -28,7 +28,7 @@ def with_caller_labels(workflow: Workflow[..., Any], options: RunOptions) -> Run
     is_callers_context = stored is None if here is None else not isinstance(here, OwnCode)
     if here is not None:
         stored = (here.context if isinstance(here, OwnCode) else here)._labels
-    labels = {} if stored is None else inherited(stored)
+    labels = {} if stored is None else RunLabels.parse(stored).inherited
     for hook in tuple(hooks.start_hooks.values()) if is_callers_context else ():
         labels |= _checked(hook(workflow), f"the result of on_start hook {qualified_name(hook)}")
     if not labels:

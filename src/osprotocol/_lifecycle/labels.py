@@ -1,20 +1,113 @@
-"""The stored labels of a run: those that users see, and those that its children and started runs inherit."""
+"""`RunLabels`: the codec of ``runs.labels``, which has the user's labels and three facts of our own.
+
+The column is a JSON object. A user's label has a name that is not empty and has no ``=``, which leaves these for us:
+
+    ""        the title
+    "=queue"  the declared queue
+    "="       the names of the inherited labels, joined by ``=``
+
+No other Python code knows these names, but some SQL has to:
+
+- ``runs_view`` on PostgreSQL hides all three, and shows the title as a column.
+- The triggers that fill the table ``labels`` skip the title.
+- The text search, ``mentions`` in each store's `Dialect`, skips the inherited names.
+"""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping, Sequence
 from typing import Final
 
-INHERITED: Final = "="
-"""No label's name has this character. The stored label of this name joins the names of the inherited ones with it."""
+NO_LABELS: Final = "{}"
+_TITLE: Final = ""
+_QUEUE: Final = "=queue"
+_INHERITED: Final = "="
+_RESERVED: Final = "="
 
 
-def visible(labels: dict[str, str]) -> dict[str, str]:
-    """Return the labels without those in which we store something else."""
-    return {name: value for name, value in labels.items() if name and "=" not in name}
+class RunLabels:
+    """The labels of a run, which never change.
 
+    Args:
+        stored: the decoded column. Its order, and entries that only a later release knows, are kept.
+    """
 
-def inherited(stored: str) -> dict[str, str]:
-    """Return the labels that a run passes on."""
-    labels = json.loads(stored)
-    return {name: labels[name] for name in labels[INHERITED].split(INHERITED)} if INHERITED in labels else {}
+    __slots__ = ("_stored",)
+
+    def __init__(self, stored: dict[str, str]) -> None:
+        self._stored = stored
+
+    @classmethod
+    def of(
+        cls,
+        user: Mapping[str, str],
+        *,
+        inherited: Sequence[str] = (),
+        title: str | None = None,
+        declared_queue: str | None = None,
+    ) -> RunLabels:
+        """Return the labels of a new run. `inherited` names those of the `user` labels that it passes on."""
+        stored = dict(user)
+        if inherited:
+            stored[_INHERITED] = _RESERVED.join(dict.fromkeys(inherited))
+        if title is not None:
+            stored[_TITLE] = title
+        if declared_queue is not None:
+            stored[_QUEUE] = declared_queue
+        return cls(stored)
+
+    @classmethod
+    def parse(cls, text: str) -> RunLabels:
+        """Read the column.
+
+        Raises:
+            ValueError: it is not JSON.
+        """
+        return cls(json.loads(text))
+
+    @classmethod
+    def parse_or_empty(cls, text: str | None) -> RunLabels:
+        """Read the column for a caller that can do without it. Damaged labels count as none."""
+        try:
+            stored = json.loads(text or NO_LABELS)
+        except ValueError:
+            return cls({})
+        return cls(stored if isinstance(stored, dict) else {})
+
+    def format(self) -> str:
+        """Return the text of the column."""
+        from osprotocol._values.json import encode  # `import osprotocol` must not load pydantic
+
+        return encode(self._stored)
+
+    @property
+    def user(self) -> dict[str, str]:
+        """A copy of the labels that users see."""
+        return {name: value for name, value in self._stored.items() if name != _TITLE and _RESERVED not in name}
+
+    @property
+    def title(self) -> str | None:
+        """The run's title; None if its workflow declares none."""
+        return self._stored.get(_TITLE)
+
+    @property
+    def declared_queue(self) -> str | None:
+        """The workflow's queue in the starter's code; None for the default. The workers' code overrides it."""
+        return self._stored.get(_QUEUE)
+
+    @property
+    def inherited(self) -> dict[str, str]:
+        """A copy of the labels that the run passes on to its children, and to the runs that it starts."""
+        if _INHERITED not in self._stored:
+            return {}
+        return {name: self._stored[name] for name in self._stored[_INHERITED].split(_RESERVED)}
+
+    def with_user(self, labels: Mapping[str, str]) -> RunLabels:
+        """Return these labels and some more, which replace those of the same name."""
+        return RunLabels({**self._stored, **labels})
+
+    def inheriting(self, passed_on: Mapping[str, str]) -> RunLabels:
+        """Return these labels and those of another run, to be passed on in turn. Our own values take precedence."""
+        names = _RESERVED.join({**passed_on, **self.inherited})
+        return RunLabels({**passed_on, **self._stored, _INHERITED: names})

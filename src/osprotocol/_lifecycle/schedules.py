@@ -10,6 +10,7 @@ from osprotocol._compat import NEWER_OPTIONS
 from osprotocol._foundation.clock import US_PER_MS, from_datetime
 from osprotocol._foundation.ids import derived_id
 from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.ticks import Rule
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._values.json import decode, decode_or
@@ -45,9 +46,9 @@ def tick_of(seed: str, labels: str) -> Tick | None:
     if TICK not in labels:
         return None
     try:
-        by_name = decode(labels)
+        by_name = RunLabels(decode(labels)).user
         name, at = str(by_name[LABEL]), from_datetime(datetime.fromisoformat(by_name[TICK]))
-    except (KeyError, TypeError, ValueError):
+    except (AttributeError, KeyError, TypeError, ValueError):
         return None
     # The ticks of an interval have microseconds, which the label lacks.
     candidates = (Tick(name, at + microseconds) for microseconds in range(US_PER_MS))

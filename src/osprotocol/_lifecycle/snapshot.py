@@ -8,12 +8,12 @@ from typing import Any, cast
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.eligibility import required_approvals_of
-from osprotocol._lifecycle.labels import visible
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.retries import retry_of
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
-from osprotocol._lifecycle.state import TITLE, RequestState, RunState
+from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
 from osprotocol._values.annex import annex_of, has_annex
 from osprotocol._values.json import decode, reads_stored
@@ -99,12 +99,13 @@ def snapshot_of(
 ) -> RunSnapshot:
     """The run as it looks from outside; `below` is what its children wait for."""
     error, origin = decode(state.error), decode(state.origin)
-    spent, labels = account_of(state), decode(state.labels)
+    spent = account_of(state)
+    labels = RunLabels(decode(state.labels))
     passes, left = (None, None) if state.is_final else (timeout_at(state), timeout_left(state))
     return RunSnapshot(
         id=state.id,
         workflow=state.workflow,
-        title=labels.get(TITLE) or in_words(state.workflow),
+        title=labels.title or in_words(state.workflow),
         version=state.version,
         status=state.status,
         progress=progress_of(state),
@@ -115,7 +116,7 @@ def snapshot_of(
         cancelling=state.cancel != "none",
         cancel_reason=state.cancel_reason,
         cancelled_by=state.cancel_by,
-        labels=labels and visible(labels),
+        labels=labels.user,
         idempotency_key=state.idempotency_key,
         parent_id=state.parent_id,
         origin=None

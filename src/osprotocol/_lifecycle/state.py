@@ -84,7 +84,7 @@ class RunState:
         deaths: workers in a row that died while it executed.
         open_requests: how many of its requests are open; those are loaded into `requests`, beside the last that closed.
         successor: id of the run that was made from it last, by retry or fork; "" if that one was deleted.
-        labels: JSON of names and values; the title of the run has the name `TITLE`.
+        labels: the text of its `RunLabels`, which include its title.
         line: what it shares a limit with. It begins when it has a place there, and then keeps it.
         placed_at: when it got its place; once it has begun, when it began. A rate counts it from then.
         head_start: by how much longer it counts as waiting than it has, in microseconds.
@@ -301,10 +301,6 @@ _IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """What a change may leave different."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields
-TITLE = ""
-"""No label has this name, so the title of a run can be among them: it is searched, copied and kept as they are."""
-QUEUE = "=queue"
-"""Nor this one. It has the queue that the starter's code named, for messages; the code of the workers decides."""
 START_STEP = "start "
 """With the name of a workflow, the name of the step that records a `ctx.start`. No other step's name has a space."""
 OWN_LIMIT = "start"

@@ -7,10 +7,11 @@ from itertools import chain
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._lifecycle.holds import ancestors
-from osprotocol._lifecycle.state import QUEUE, RunState
+from osprotocol._lifecycle.labels import RunLabels
+from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.json import decode, decode_or, digest, encode
+from osprotocol._values.json import decode, digest, encode
 from osprotocol.engine import Acting
 from osprotocol.protocol._pauses import PauseKind
 
@@ -44,8 +45,8 @@ class Pauses(dict[tuple[PauseKind, str], tuple[int, str, str | None]]):
         `declared` returns the queue that the code of the workers gives a workflow, if that is known.
         """
         for one in chain((run,), ancestors(run, load)) if self else ():
-            queue = one.queue or declared(one.workflow) or decode_or(one.labels, dict, {}).get(QUEUE, DEFAULT_QUEUE)
-            if pause := self.holding(one.workflow, queue):
+            queue = one.queue or declared(one.workflow) or RunLabels.parse_or_empty(one.labels).declared_queue
+            if pause := self.holding(one.workflow, queue or DEFAULT_QUEUE):
                 return one, *pause
         return None
 

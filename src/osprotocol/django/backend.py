@@ -19,6 +19,7 @@ from django.utils import timezone
 import osprotocol
 from osprotocol._definition.queues import queue_name
 from osprotocol._foundation.clock import to_datetime
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
@@ -226,7 +227,7 @@ class _Call:
     def __init__(self, args: list[Any], kwargs: dict[str, Any]) -> None:
         claim = cast(RunningStep, current_step()).run
         state, self._clock = claim.state, claim.owner.clock
-        task = _task_of(state.workflow, decode(state.labels))
+        task = _task_of(state.workflow, RunLabels(decode(state.labels)).user)
         self._sender = type(task.get_backend())
         if state.epoch == 1:  # the first worker, which need not read what others did
             result = task_results.new_result(task, state.id, args, kwargs, to_datetime(state.created_at))

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from osprotocol import Context, connect, workflow
+from osprotocol import Context, RunOptions, connect, workflow
 from osprotocol._store.interface import Reader
 from tests.services.opening import engine_of
 
@@ -40,3 +40,16 @@ async def test_a_label_that_cannot_be_stored_has_no_runs(tmp_path: Path) -> None
 async def test_a_run_is_found_by_its_labels_until_it_is_deleted(tmp_path: Path) -> None:
     """Titles are in no index, and a run that is gone leaves nothing there."""
     await found_and_deleted(tmp_path / "runs.db")
+
+
+async def searched_without_inherited_names(url: str | Path) -> None:
+    """The SQL of the search agrees with `RunLabels` on where the title and the inherited names are."""
+    options = RunOptions(labels={"shop": "x", "city": "y"}, inherited_labels=["shop", "city"])
+    async with connect(url, worker=False) as client:
+        run = await client.start(greet.with_options(options), "Ann")
+        assert [found.id for found in (await client.runs(text="Greet Ann")).items] == [run.id]
+        assert not (await client.runs(text="shop=city")).items
+
+
+async def test_a_search_reads_the_title_but_not_the_inherited_names(tmp_path: Path) -> None:
+    await searched_without_inherited_names(tmp_path / "runs.db")

@@ -15,6 +15,7 @@ from osprotocol._foundation.clock import US_PER_MS, to_datetime, to_iso, to_ms
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
 from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedule, Tick, tick_of
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
@@ -23,7 +24,7 @@ from osprotocol._store.reader import Rows
 from osprotocol._store.restore import Period, hold_tick, restored_period
 from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.error_log import ErrorLog, describe
-from osprotocol._values.json import decode, encode
+from osprotocol._values.json import encode
 from osprotocol.engine import Acting, NewSchedule
 from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
 from osprotocol.protocol.run import RunOptions
@@ -122,8 +123,8 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     start = starts.build(workflow, data, options, schedule.set_by)
     if isinstance(expires := options.expires or workflow.options.expires, timedelta):
         start = start._replace(expires_at=tick + to_ms(expires) * US_PER_MS)
-    labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
-    return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
+    labels = RunLabels.parse(start.labels).with_user({LABEL: schedule.name, TICK: to_iso(tick)})
+    return start._replace(id=Tick(schedule.name, tick).run_id, labels=labels.format())
 
 
 def _start(

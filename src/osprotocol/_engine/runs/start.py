@@ -21,9 +21,9 @@ from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.active_clock import is_timed
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._lifecycle.labels import INHERITED, inherited
+from osprotocol._lifecycle.labels import NO_LABELS, RunLabels
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
-from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, QUEUE, TITLE, Event, RunState
+from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, Event, RunState
 from osprotocol._runtime.records import Previous
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
@@ -133,6 +133,20 @@ def _policy_of(given: RunOptions, declared: RunOptions, starters: tuple[str, ...
     return with_starters(policy, starters) if starters else policy
 
 
+def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
+    """Return the stored labels of a new run, including its title and queue."""
+    declared = workflow.options
+    queue = None if workflow.queue == DEFAULT_QUEUE else workflow.queue
+    if not (options.labels or declared.labels or workflow._title or queue):
+        return NO_LABELS
+    title = None
+    if workflow._title is not None:
+        title = workflow._title.of(decode(data) if workflow._title.names else {})
+    user = {**declared.labels, **options.labels}
+    inherited = (*declared.inherited_labels, *options.inherited_labels)
+    return RunLabels.of(user, inherited=inherited, title=title, declared_queue=queue).format()
+
+
 def _under_current_span() -> str | None:
     """Return the trace context of a run that the caller's span causes; None outside of a span."""
     may_be_traced = API in sys.modules or given_context.get()
@@ -193,27 +207,11 @@ def start_child(
 
 def inheriting(start: c.Start, stored: str) -> c.Start:
     """Return a start with the labels that another run passes on. Its own values take precedence."""
-    passed_on = inherited(stored)
+    passed_on = RunLabels.parse(stored).inherited
     if not passed_on:
         return start
-    names = INHERITED.join(passed_on | inherited(start.labels))
-    labels = passed_on | decode(start.labels) | {INHERITED: names}
-    return start._replace(labels=encode(labels), format=max(start.format, STABLE_REPLAY))
-
-
-def _labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
-    """Return the stored labels of a new run, including its title and queue."""
-    has_labels = options.labels or workflow.options.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
-    if not has_labels:
-        return "{}"
-    labels = {**workflow.options.labels, **options.labels}
-    if names := (*workflow.options.inherited_labels, *options.inherited_labels):
-        labels[INHERITED] = INHERITED.join(dict.fromkeys(names))
-    if workflow._title is not None:
-        labels[TITLE] = workflow._title.of(decode(data) if workflow._title.names else {})
-    if workflow.queue != DEFAULT_QUEUE:
-        labels[QUEUE] = workflow.queue
-    return encode(labels)
+    labels = RunLabels.parse(start.labels).inheriting(passed_on)
+    return start._replace(labels=labels.format(), format=max(start.format, STABLE_REPLAY))
 
 
 def _add_starters_command(start: c.Start, existing: RunState) -> c.AddStarters | None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.snapshot import readable_moment
-from osprotocol._lifecycle.state import TITLE
 from osprotocol._store.interface import Reader
 from osprotocol._text.outlines import Outline
-from osprotocol._values.json import decode_or, encode
+from osprotocol._values.json import encode
 
 
 def outlines_of(reader: Reader, run_ids: Sequence[str]) -> list[Outline]:
@@ -29,6 +29,6 @@ def newest_child_ids(reader: Reader, run_id: str, limit: int) -> list[str]:
 
 def _outline(row: tuple[Any, ...]) -> Outline:
     run_id, workflow, labels, status, started_at, *facts = row
-    title = str(decode_or(labels, dict, {}).get(TITLE, ""))
+    title = str(RunLabels.parse_or_empty(labels).title or "")
     started = None if started_at is None else readable_moment(started_at)
     return Outline(run_id, workflow, title, status, started, *map(bool, facts))

@@ -15,9 +15,10 @@ from osprotocol._engine.views.durations import Ended, count_of, median_ms, read_
 from osprotocol._engine.views.pauses import read_pauses
 from osprotocol._engine.views.workers import unserved_queue
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.snapshot import retrying_of
-from osprotocol._lifecycle.state import QUEUE, RequestState
+from osprotocol._lifecycle.state import RequestState
 from osprotocol._runtime.versions import Peer, codes_in, definitions_in, known_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.reader import Need
@@ -144,7 +145,8 @@ class _Survey:
         if run is None or any(peer.definition_for(run, self._load) for peer in self._alive):
             return
         if group.queue is None:
-            self._declared.setdefault(run.workflow, decode_or(run.labels, dict, {}).get(QUEUE, DEFAULT_QUEUE))
+            declared_queue = RunLabels.parse_or_empty(run.labels).declared_queue
+            self._declared.setdefault(run.workflow, declared_queue or DEFAULT_QUEUE)
         lane = self._lane(group.workflow, group.queue)
         lane.unserved += group.moving
         lane.is_queue_unserved |= group.moving > 0 and unserved_queue(self._reader, run) is not None

@@ -8,10 +8,10 @@ from typing import Any
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, to_datetime
-from osprotocol._lifecycle.state import QUEUE, RunState
+from osprotocol._lifecycle.labels import RunLabels
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.versions import Peer, definitions_in, known_in, queues_in, silent_since
 from osprotocol._store.interface import Reader
-from osprotocol._values.json import decode_or
 from osprotocol.protocol.events import WorkerInfo
 
 
@@ -31,8 +31,7 @@ def unserved_queue(reader: Reader, run: RunState) -> str | None:
     peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
     known = [one for peer in peers if (one := known_in(peer.accepts).get(run.workflow)) is not None]
     if not known:
-        queue: str | None = decode_or(run.labels, dict, {}).get(QUEUE)
-        return queue
+        return RunLabels.parse_or_empty(run.labels).declared_queue
     is_reason = known[0].queue != DEFAULT_QUEUE or not any(one.is_served for one in known)
     return known[0].queue if is_reason else None
 

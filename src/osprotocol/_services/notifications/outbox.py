@@ -15,8 +15,9 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle.eligibility import VoterSlot
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
-from osprotocol._lifecycle.state import TITLE, RequestState
+from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.background import backoff_us
@@ -27,7 +28,6 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.status import without_hidden_child
 from osprotocol._tracing.error_log import ErrorLog, is_outage
-from osprotocol._values.json import decode_or
 from osprotocol.errors import CorruptDatabaseError
 
 CLAIM_US: Final = 60 * US_PER_S
@@ -237,7 +237,7 @@ def read_digest(
             has_ended = row.request_key == 0 or (request is not None and not request.is_open)
             is_sent = has_ended and sees(row.workflow)
             if is_sent:
-                title = decode_or(row.labels, dict, {}).get(TITLE)
+                title = RunLabels.parse_or_empty(row.labels).title
                 request = request and _with_edit(reader, request, len(results))
                 results.append(RunResult(row.run_id, row.workflow, title, row.status, request, was_sent))
         elif request is not None and request.is_open and request.revision == row.revision:
@@ -261,7 +261,8 @@ def read_digest(
 
 def _problem_in(reader: Reader, row: _DueRow, destination: Destination, position: int) -> Problem | None:
     """Return the problem that a notification is about; None if it is about something else."""
-    title, request = decode_or(row.labels, dict, {}).get(TITLE), row.request
+    title = RunLabels.parse_or_empty(row.labels).title
+    request = row.request
     name = f"{row.run_id} of {row.workflow}" if title is None else f"“{title}” of {row.workflow}"
     if row.request_key == 0 and row.status == "failed":
         return failure_of(reader.load(row.run) if position < MAX_LISTED else None, row.run_id, name)
