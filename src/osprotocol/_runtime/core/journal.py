@@ -20,6 +20,7 @@ from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay import ANSWERS, NEAR_LIMIT, PATCH, TIMER_SHIFTS, Replay, read_journal
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.markers import Marker
 from osprotocol._store.transaction import Change
 from osprotocol._values.json import encode
 from osprotocol.errors import CorruptDatabaseError, StoreError
@@ -161,6 +162,10 @@ class Journal:
                 self.replay.note_outcome(entry.position)
         self._scheduler.queue(wait, value)
         self.has_new_outcome = True
+
+    def mark(self, position: str, marker: Marker, value: str | None = None, *, critical: bool = True) -> None:
+        """Record a marker; see `take_patch`."""
+        self.take_patch(position, marker.name, value, critical=critical)
 
     def take_patch(self, position: str, name: str, value: str | None = None, *, critical: bool = True) -> None:
         """Record, once, that the run behaves differently here than release 0.2.0 would, and keep its workers away.

@@ -1,0 +1,1 @@
+"""How the journal spells its facts. Rules read the fields of these types; only their codecs know the text."""

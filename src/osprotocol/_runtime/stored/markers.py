@@ -1,0 +1,182 @@
+"""Markers: facts of our own that the journal stores at a position, perhaps with a value, and their codec.
+
+They are `patch.taken` events, because older processes copy those into a retry and would drop a new type of event.
+Their names have a space, which those of users' patches cannot have.
+
+To add one, write its class, and add it to `Marker` and `parse_marker`. Record it with `Journal.mark`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import ClassVar, TypeAlias
+
+from osprotocol._runtime.stored.fingerprints import Twin, format_twin, parse_details
+
+WHOLE_RUN = "1"
+"""The position of the markers that are about no single operation."""
+_PREFIX = "osprotocol "
+
+
+@dataclass(frozen=True)
+class Cleanup:
+    """A stopped branch was cancelled here. What follows in that branch is its cleanup."""
+
+    name: ClassVar[str] = "osprotocol cleanup"
+
+
+@dataclass(frozen=True)
+class CountedDraws:
+    """The run's random values derive from a counter, and not from their positions."""
+
+    name: ClassVar[str] = "osprotocol draws"
+
+
+@dataclass(frozen=True)
+class UnreadAnswer:
+    """A branch was stopped before it got the answer that is recorded here."""
+
+    name: ClassVar[str] = "osprotocol unread"
+
+
+@dataclass(frozen=True)
+class FirstStep:
+    """The first step of a run with an expiry had to wait. Its value tells the next worker whether that has begun."""
+
+    name: ClassVar[str] = "osprotocol first step"
+    WAITS: ClassVar[str] = '"waits"'
+    BEGUN: ClassVar[str] = '"begun"'
+
+
+@dataclass(frozen=True)
+class DeclinedPatch:
+    """`ctx.patched` answered False here, although the run had not passed this position."""
+
+    patch: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol declined {self.patch}"
+
+
+@dataclass(frozen=True)
+class OldCode:
+    """A patch stays false here, after a crash or a rehearsal."""
+
+    patch: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol old {self.patch}"
+
+
+@dataclass(frozen=True)
+class HostedJob:
+    """A job without a key has begun in the `ctx.host` here. The keys of its steps depend on its label."""
+
+    twin: Twin
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol job {format_twin(self.twin)}"
+
+
+@dataclass(frozen=True)
+class Swap:
+    """This hosted position is swapped with an `other`. Swaps apply in the order of their `number`."""
+
+    number: int
+    other: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol swap {self.number} {self.other}"
+
+
+@dataclass(frozen=True)
+class AdapterPath:
+    """An adapter may differ from release 0.2.0 at the place with this digest."""
+
+    digest: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol agents {self.digest}"
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """Its value is the rule that a tool call got from `consent`, or in 0.3.0. `number` counts equal calls."""
+
+    digest: str
+    number: int
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol verdict {self.digest} {self.number}"
+
+
+@dataclass(frozen=True)
+class ToolCall:
+    """Its value is the record of a tool call, or a piece of Claude's transcript. `number` counts equal calls."""
+
+    digest: str
+    number: int | None = None
+
+    @property
+    def name(self) -> str:
+        name = f"osprotocol call {self.digest}"
+        return name if self.number is None else f"{name} {self.number}"
+
+
+Marker: TypeAlias = (
+    Cleanup
+    | CountedDraws
+    | UnreadAnswer
+    | FirstStep
+    | DeclinedPatch
+    | OldCode
+    | HostedJob
+    | Swap
+    | AdapterPath
+    | Verdict
+    | ToolCall
+)
+
+
+def is_marker(name: str) -> bool:
+    """Return whether a `patch.taken` event with this name is ours, even if only a later release knows it."""
+    return name.startswith(_PREFIX)
+
+
+def parse_marker(name: str) -> Marker | None:
+    """Return the marker with a name; None for a user's patch, and for a marker that this release does not know."""
+    if not is_marker(name):
+        return None
+    match name.removeprefix(_PREFIX).split(" "):
+        case ["cleanup"]:
+            return Cleanup()
+        case ["draws"]:
+            return CountedDraws()
+        case ["unread"]:
+            return UnreadAnswer()
+        case ["first", "step"]:
+            return FirstStep()
+        case ["declined", patch]:
+            return DeclinedPatch(patch)
+        case ["old", patch]:
+            return OldCode(patch)
+        case ["job", *words] if twins := parse_details(" ".join(words)).twins:
+            return HostedJob(twins[0])
+        case ["swap", number, other] if number.isdecimal():
+            return Swap(int(number), other)
+        case ["agents", digest]:
+            return AdapterPath(digest)
+        case ["verdict", digest, number] if number.isdecimal():
+            return Verdict(digest, int(number))
+        case ["call", digest]:
+            return ToolCall(digest)
+        case ["call", digest, number] if number.isdecimal():
+            return ToolCall(digest, int(number))
+        case _:
+            return None
