@@ -1,33 +1,27 @@
 """`CallRecord`: the one record of a tool call, in every adapter.
 
-A step is a try, a node or a whole session, so it cannot own what belongs to a call. The record is stored as a patch:
-it takes no position, a running step can write it, and a retry inherits it.
+A step is a try, a node or a whole session, so it cannot own what belongs to a call. See `CallStorage`.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
-from functools import cached_property
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._runtime.calls.describe import Arguments
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.hosting.hosted import hosting
-from osprotocol._runtime.operations.lookups import fetch_now
-from osprotocol._runtime.signals import Unwind
-from osprotocol._store.transaction import Operation
-from osprotocol._values.json import decode, encode
-from osprotocol._values.large import expanded, needs_loading
-from osprotocol.workflow import OwnCode, running
+from osprotocol._runtime.adapters import (
+    CallStorage,
+    digest_of_arguments,
+    storage_in_code,
+    storage_in_step,
+    workflow_run,
+)
+from osprotocol._values.json import encode
+from osprotocol.agents._hosted import agent_step, key_prefix, this_run
 
-_CALL, _VERDICT = "osprotocol call", "osprotocol verdict"
 BLOCKED = "A guard blocked the call. It was not executed."
-_GONE = "the run no longer runs here"
 
 
 class Call(NamedTuple):
@@ -38,33 +32,27 @@ class Call(NamedTuple):
     arguments: Any
 
 
-class _Counts(Counter[tuple[str, str]]):
-    """How often this pass has made each call."""
+class _LoneVerdicts:
+    """Whether the journal had records that are only verdicts when this pass first asked."""
 
-    @cached_property
-    def has_lone_verdicts(self) -> bool:
-        attempt = executing_attempt.get()
-        return attempt is not None and any(name.startswith(_VERDICT) for _, name in attempt.replay.patches)
+    def __init__(self) -> None:
+        self.exist = this_run().has_verdict_records()
 
 
 class CallRecord:
-    """The key, the verdict and the result of a call. It works in any thread; without a `patch`, only in memory.
+    """The key, the verdict and the result of a call. It works in any thread; without a `storage`, only in memory.
 
     Attributes:
         fields: JSON data. ``key``, ``verdicts`` and ``result`` mean the same in all adapters.
         decisions: those of this pass, by the form of the call. They cover further tries.
     """
 
-    def __init__(self, patch: tuple[str, str] | None = None) -> None:
-        self._attempt = attempt = executing_attempt.get() if patch else None
+    def __init__(self, storage: CallStorage | None = None) -> None:
+        self._storage = storage
         self.decisions: dict[str, Any] = {}
-        self._patch = patch or ("", "")
-        self._root = "" if attempt is None else attempt.claim.state.root_of_steps
+        self._root = "" if storage is None else key_prefix()
         self._tries, self._passages = Counter[str](), Counter[str]()
-        text = None if attempt is None else attempt.replay.patches.get(self._patch)
-        if attempt is not None and text is not None and needs_loading(text):
-            text = self._on_loop(lambda done: done.set_result(fetch_now(attempt, text or ""))).result()
-        self.fields: dict[str, Any] = {} if text is None else decode(expanded(text))
+        self.fields: dict[str, Any] = {} if storage is None else storage.load()
 
     @classmethod
     def in_step(cls, response: object, place: object, tool: str, arguments: Any) -> CallRecord:
@@ -76,22 +64,22 @@ class CallRecord:
             tool: its name.
             arguments: as the model gave them.
         """
-        return cls(("1", f"{_CALL} {Arguments((response, place, tool, arguments), {}).digest}"))
+        return cls(storage_in_step(response, place, tool, arguments))
 
     @classmethod
     def in_code(cls, response: object, place: object, tool: str, arguments: Any) -> CallRecord:
         """Likewise for a call that the workflow's code makes. Equal ones are counted, so ask once for each."""
-        return cls(_next_patch(_CALL, [response, place], tool, arguments))
+        return cls(storage_in_code([response, place], tool, arguments))
 
     @classmethod
     def of_verdict(cls, call: object, tool: str, arguments: Any) -> CallRecord:
         """The record that is only a verdict: that of `consent`, which sees no response, and those of release 0.3.0."""
-        return cls(_next_patch(_VERDICT, call, tool, arguments))
+        return cls(storage_in_code(call, tool, arguments, is_only_verdict=True))
 
     @property
     def is_durable(self) -> bool:
         """Whether a run stores it."""
-        return self._attempt is not None
+        return self._storage is not None
 
     @property
     def key(self) -> str | None:
@@ -113,13 +101,12 @@ class CallRecord:
 
         A try with another tool or other arguments has another effect, so it has another key.
         """
-        digest = Arguments((tool, arguments), {}).digest
+        digest = digest_of_arguments(tool, arguments)
         self._tries[digest] += 1
         is_first, is_original = self._tries[digest] == 1, next(iter(self._tries)) == digest
 
         def enter() -> None:
-            step = running.get()
-            assert isinstance(step, RunningStep)
+            step = agent_step()
             if is_original and (is_first or self.key is None):  # in release 0.3.0, each try had its own
                 self.fields |= {} if is_first else {"asked_tries": self._tries.total()}
                 self.keep_key(step.idempotency_key)
@@ -140,49 +127,20 @@ class CallRecord:
     def update_after_replay(self, **fields: Any) -> None:
         """Likewise, but not before the code is known to fit the journal."""
         self.fields |= fields
-        if self._attempt is not None:
-            self._attempt.journal.after_replay(self, self.update)
+        if self._storage is not None:
+            self._storage.after_replay(self.update)
 
     def commit(self, **fields: Any) -> Future[None]:
         """Store fields now. The future ends when they are durable, or with `CancelledError` if the run was lost."""
         return self._write(fields, is_awaited=True)
 
     def _write(self, fields: dict[str, Any], *, is_awaited: bool) -> Future[None]:
-        attempt, data = self._attempt, encode(self.fields | fields).encode()
+        data = encode(self.fields | fields).encode()
         self.fields |= fields
-
-        def write(done: Future[None]) -> None:
-            def end(operation: Operation) -> None:
-                assert attempt is not None
-                if operation.error is not None:
-                    attempt.claim.lose(operation.error)
-                done.set_exception(asyncio.CancelledError(_GONE)) if attempt.claim.is_over else done.set_result(None)
-
-            assert attempt is not None
-            if self._patch[1].startswith(_CALL):
-                attempt.out.require_format(SAFE_RECOVERY)
-            attempt.journal.take_patch(*self._patch, attempt.out.storable(data), critical=is_awaited)
-            if is_awaited:
-                attempt.out.transact(lambda _: None, end)
-
-        return self._on_loop(write)
-
-    def _on_loop(self, work: Callable[[Future[Any]], None]) -> Future[Any]:
-        done: Future[Any] = Future()
-        done.set_running_or_notify_cancel()
-
-        def run() -> None:
-            try:
-                work(done)
-            except Unwind:
-                done.set_exception(asyncio.CancelledError(_GONE))
-
-        if self._attempt is None:
-            done.set_result(None)
-        elif self._attempt.claim.is_over:
-            done.set_exception(asyncio.CancelledError(_GONE))
-        else:
-            self._attempt.worker.on_loop(run)
+        if self._storage is not None:
+            return self._storage.save(data, is_awaited=is_awaited)
+        done: Future[None] = Future()
+        done.set_result(None)
         return done
 
 
@@ -220,38 +178,26 @@ class Response:
 
     def block_all_but(self, calls: Iterable[Call]) -> None:
         """Record that a guard has removed the other calls. A replay in which it does not must not execute them."""
-        attempt, kept = executing_attempt.get(), {one[:2] for one in calls}
-        for call, record in self._waiting if attempt is not None and attempt.replay.expected is None else ():
+        kept = {call[:2] for call in calls}
+        run = workflow_run()
+        if run is None or run.has_more_to_replay:
+            return
+        for call, record in self._waiting:
             if call[:2] not in kept and not record.fields:
                 record.update(blocked=BLOCKED)
 
 
 def has_lone_verdicts() -> bool:
     """Whether an earlier pass has left a record that is only a verdict."""
-    attempt = executing_attempt.get()
-    return attempt is not None and attempt.local(_Counts).has_lone_verdicts
+    run = workflow_run()
+    return run is not None and run.local(_LoneVerdicts).exist
 
 
 def is_passed_by_release() -> bool:
     """Whether release 0.3.0 went on from here. It left no trace of a call that a guard blocked."""
-    attempt = executing_attempt.get()
-    if attempt is None or attempt.replay.expected is None or (last := attempt.replay.last_delivered) is None:
+    run = workflow_run()
+    if run is None or not run.has_more_to_replay:
         return False
-    is_old = last.kind == "step" and last.format < SAFE_RECOVERY and has_lone_verdicts()
-    return is_old and not any(name.startswith(_CALL) for _, name in attempt.replay.patches)
-
-
-def _next_patch(kind: str, call: object, tool: str, arguments: Any) -> tuple[str, str] | None:
-    """The position and name for the next call of the workflow's own code; None elsewhere."""
-    attempt, hosted = executing_attempt.get(), hosting.get()
-    if attempt is None or attempt.claim.is_over or not isinstance(running.get(), OwnCode):
-        return None
-    if (branch := attempt.scheduler.branch_here()) is not None:
-        position = f"{branch.prefix}1"
-    elif hosted is not None:
-        position, call = hosted.numbering.position, call or hosted.numbering.caller.kin
-    else:
-        return None
-    name, counts = f"{kind} {Arguments((call, tool, arguments), {}).digest}", attempt.local(_Counts)
-    counts[position, name] += 1
-    return position, f"{name} {counts[position, name]}"
+    last = run.last_replayed()
+    follows_old_step = last is not None and last.kind == "step" and last.format < SAFE_RECOVERY
+    return follows_old_step and has_lone_verdicts() and not run.has_call_records()

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.schema import problems_of
-from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.hosting.hosted import hosting
+from osprotocol._runtime.adapters import NextCall, current_host
 from osprotocol.agents._hosted import workflow_context
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.consent import _EXPIRED, _REJECTED, Decision, _apply, ask
@@ -85,20 +83,18 @@ def stop_if_removed(tool: str, arguments: dict[str, Any], history: History) -> N
     Raises:
         CancelledError: the run was stopped.
     """
-    hosted = hosting.get()
     records = history.execution if history.has_begun else history.question_about(tool, arguments) and history.questions
-    if hosted is not None and records and records[0].position in hosted.attempt.replay.recorded:
+    if current_host() is not None and records and records[0].is_position_kept:
         text = (
             f"The journal has a call of the tool {tool!r}, which the agent no longer has. "
             f"Keep the tool until its runs have ended, and stop new calls with Deny(...)"
         )
-        hosted.attempt.stop_for_mismatch(Difference(records[0].position, f"tool {tool}", "no such tool", text, {}))
-        raise asyncio.CancelledError("the run no longer runs here")
+        records[0].stop_for_missing_tool(tool, text)
 
 
 def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
     """62416b8 denied a call whose arguments did not fit, without a record. What followed from that is replayed."""
-    hosted = hosting.get()
-    if hosted is None or not (hosted.numbering.has_old_steps and hosted.numbering.is_replaying):
+    host = current_host()
+    if host is None or not (host.has_old_steps and host.is_replaying):
         return True
-    return hosted.numbering.knows("ctx.wait_for_approval", (question, None, payload))
+    return host.knows(NextCall.of_approval(question, payload))

@@ -6,20 +6,17 @@ that has changed. The call's record therefore says which tries they let through,
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.hosting.hosted import hosting
-from osprotocol._runtime.marks import short_digest
+from osprotocol._runtime.adapters import current_host, digest_of_text
 from osprotocol._values.json import decode, encode
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._hosted import warn
+from osprotocol.agents._hosted import this_run, warn
 from osprotocol.errors import InvalidValueError, OSProtocolError
 
 _UNSTORABLE = (UnstorableError, InvalidValueError, ValueError)
@@ -49,23 +46,22 @@ class Guards:
     """Exceptions that leave the call unfinished."""
 
     def __init__(self, record: CallRecord, tool: str, stage: str = "") -> None:
-        attempt, hosted = executing_attempt.get(), hosting.get()
-        assert attempt is not None
+        self._run = this_run()
+        host = current_host()
         self.record, self.tool = record, tool
-        self._name, self._attempt = record.next_passage(stage), f"{attempt.claim.id} {attempt.replay.retry_event}"
+        self._name, self._attempt = record.next_passage(stage), self._run.retry_id
         stored = record.fields.get("guards", {}).get(self._name, {})
         self._expected: list[str] = stored.get("tries", [])
         self._end: dict[str, Any] | None = stored.get("end")
         had_raised = self._end is not None and self._end.get("attempt", self._attempt) != self._attempt
-        if had_raised and not (hosted and hosted.numbering.was_passed):  # or else the workflow has handled the error
+        if had_raised and not (host and host.was_passed):  # or else the workflow has handled the error
             self._end = None
             if self._expected:  # the error has stopped that try
                 record.fields.pop("blocked", None)
         self._tries: list[str] = []
         self._outcomes: list[str] = []
         self._last: Any = None
-        self._run = attempt
-        self._held: tuple[asyncio.TimerHandle, Callable[[], None]] | None = None
+        self._release: Callable[[], None] | None = None
         self._error: Exception | None = None
         self._effect: tuple[str, Any] = "", None
 
@@ -122,7 +118,8 @@ class Guards:
             self._hold(True)
         digest = ""
         with suppress(*_UNSTORABLE):
-            digest = short_digest(_RANDOM_ID.sub("", text := encode({"result": dump(result)})).encode())
+            text = encode({"result": dump(result)})
+            digest = digest_of_text(_RANDOM_ID.sub("", text))
             self._last = decode(text)  # a copy: the guards may change the result in place
         self._outcomes.append(digest)
         return result
@@ -137,13 +134,11 @@ class Guards:
 
     def _hold(self, is_held: bool) -> None:
         """Keep the run from parking for another call's approval before the answer of the guards is stored."""
-        attempt, held, self._held = self._run, self._held, None
-        if held is not None:
-            held[0].cancel()
-            attempt.worker.loop.call_soon(held[1])
-        if is_held and self._end is None and not attempt.claim.is_over:
-            end = attempt.scheduler.expect(attempt.pump, is_busy=True, for_outcome=False)
-            self._held = attempt.worker.loop.call_later(_HOLD_S, self._hold, False), end
+        if self._release is not None:
+            self._release()
+            self._release = None
+        if is_held and self._end is None and not self._run.is_gone:
+            self._release = self._run.delay_parking(_HOLD_S)
 
     async def _answer(self, guards: Callable[[], Awaitable[Any]]) -> Any:
         error: BaseException | None = None

@@ -7,8 +7,7 @@ from decimal import Decimal
 
 from genai_prices import Usage, calc_price
 
-from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.adapters import warn_if_dollars_count
 from osprotocol.context import CurrentStep
 
 
@@ -39,11 +38,9 @@ def spend(
     if usd is None and model:
         cached = {"cache_read_tokens": cache_read_tokens or None, "cache_write_tokens": cache_write_tokens or None}
         usd = _price(Usage(input_tokens=input_tokens, output_tokens=output_tokens, **cached), model, provider)
-    if usd is None and isinstance(step, RunningStep):
-        policy = parse_policy(step.run.state.policy)
-        if policy.budget_usd is not None or policy.shares_budget:
-            problem = f"no price is known for model {model!r}, so its requests do not count toward a budget in dollars"
-            step.run.warn_once(f"{problem}; upgrade genai-prices, or use Budget(tokens=...)")
+    if usd is None:
+        problem = f"no price is known for model {model!r}, so its requests do not count toward a budget in dollars"
+        warn_if_dollars_count(step, f"{problem}; upgrade genai-prices, or use Budget(tokens=...)")
     step.spend(usd=usd or 0, tokens=tokens)
 
 

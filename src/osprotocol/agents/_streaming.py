@@ -8,8 +8,7 @@ from typing import Any, Final, Literal
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.core.pools.parts import StepParts
+from osprotocol._runtime.adapters import workflow_run
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
@@ -43,19 +42,8 @@ def send_final(name: str, key: str, parts: Iterable[bytes], *, replaces: bool = 
 
     Readers discard what an earlier claim has sent with that name and key; with `replaces`, also what this one has.
     """
-    if (attempt := executing_attempt.get()) is None:
-        return
-    live, final = attempt.worker.running.parts, StepParts(attempt.journal, name, key, 1)
-    for part in parts:
-        final.add(part)
-
-    def send() -> None:
-        if replaces:
-            live.discard(StepParts(attempt.journal, name, key, 1), is_replaced=True)
-        if final.sent:
-            live.end(final)
-
-    attempt.worker.on_loop(send)
+    if (run := workflow_run()) is not None:
+        run.send_parts(name, key, parts, replaces=replaces)
 
 
 def _text_of(value: Any) -> str:

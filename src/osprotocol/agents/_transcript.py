@@ -10,9 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import PastOperation, as_agent_step, workflow_run
 from osprotocol._values.json import decode
 from osprotocol.agents._calls import Call
 from osprotocol.agents._hosted import is_replaying, running_step, step_name
@@ -41,7 +39,8 @@ class Draft:
 
     def __init__(self, stream: Stream, ref: tuple[str, str]) -> None:
         self.step, self.has_events = running_step(), stream == EVENTS
-        self.ref = self.step.ref if isinstance(self.step, RunningStep) else ref
+        self._sender = as_agent_step(self.step)
+        self.ref = ref if self._sender is None else (self._sender.name, self._sender.position)
         self.pieces: list[str] = []
         self.calls: list[tuple[Call, bytes]] = []
         self.answered: set[int] = set()
@@ -53,10 +52,15 @@ class Draft:
 
     def send(self, part: bytes) -> None:
         """Send a part, in its step."""
-        if isinstance(self.step, RunningStep):
-            self.step.send_part(part, self)
+        if self._sender is not None:
+            self._sender.send_part(part, self)
         elif self.step is not None:
             self.step.send(decode(part))
+
+    def withdraw(self) -> None:
+        """Withdraw its parts, in its step."""
+        if self._sender is not None:
+            self._sender.withdraw(self)
 
     def shows(self, said: Said) -> bool:
         """Whether readers have exactly this."""
@@ -111,12 +115,12 @@ class Transcript:
         drafts.append(draft)
         return draft
 
-    def replayed(self, record: Recorded, into: list[Draft] | None = None) -> Draft:
+    def replayed(self, record: PastOperation, into: list[Draft] | None = None) -> Draft:
         """Return the draft of a step that an earlier pass has executed. That step has sent the earlier results."""
         while self._open:
             earlier = self._open.pop()
             earlier.answered.update(range(len(earlier.calls)))
-        return self.draft((record.name or "", record.position), into)
+        return self.draft((record.name, record.position), into)
 
     def fail(self, draft: Draft) -> None:
         """Withdraw the draft of a request that has failed, in its step."""
@@ -133,8 +137,8 @@ class Transcript:
             return
         is_continued = not calls and text in ("", said.text)
         if draft.is_running:
-            if not is_continued and isinstance(draft.step, RunningStep):
-                draft.step.withdraw(draft)
+            if not is_continued:
+                draft.withdraw()
             for part in draft.parts(with_text=not (is_continued and text)):
                 draft.send(part)
         elif _is_new():
@@ -180,8 +184,8 @@ class Transcript:
 
 def _is_new() -> bool:
     """Whether no earlier pass is known to have come here. If one has, readers discard what it sent."""
-    attempt = executing_attempt.get()
-    if attempt is None or attempt.claim.is_over:
+    run = workflow_run()
+    if run is None or run.is_gone:
         return False
-    is_live = running_step() is not None or attempt.journal.has_new_outcome
-    return is_live or (attempt.journal.is_new(None) and attempt.replay.expected is None and not is_replaying())
+    is_live = running_step() is not None or run.has_new_outcome
+    return is_live or (run.is_past_journal and not is_replaying())

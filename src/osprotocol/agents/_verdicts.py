@@ -9,12 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from osprotocol._lifecycle.positions import after, group_of
-from osprotocol._runtime.calls.describe import Arguments
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.hosting.hosted import hosting
-from osprotocol._runtime.records import Recorded
-from osprotocol._values.json import decode, encode
+from osprotocol._runtime.adapters import PastOperation, current_host, digest_of_arguments, workflow_run
+from osprotocol._values.json import encode
 from osprotocol.agents._calls import CallRecord, is_passed_by_release
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.protocol.approval import ApprovalConfig
@@ -34,9 +30,9 @@ class History(NamedTuple):
         is_passed: whether anything else shows that the code has acted on its verdict.
     """
 
-    consent: Sequence[Recorded] = ()
-    execution: Sequence[Recorded] = ()
-    next_turn: Sequence[Recorded] = ()
+    consent: Sequence[PastOperation] = ()
+    execution: Sequence[PastOperation] = ()
+    next_turn: Sequence[PastOperation] = ()
     is_passed: bool = False
 
     @property
@@ -50,32 +46,31 @@ class History(NamedTuple):
         return self.is_passed or self.has_begun or not _order(self.next_turn)[0]
 
     @property
-    def questions(self) -> list[Recorded]:
+    def questions(self) -> list[PastOperation]:
         """The records that may be of asking people about it."""
         until = min(_order(self.execution), _order(self.next_turn))
-        return [one for one in self.consent if (one.kind, one.name) in _QUESTIONS and _order([one]) <= until]
+        return [one for one in self.consent if _is_question(one) and _order([one]) <= until]
 
     def question_about(self, tool: str, arguments: dict[str, Any]) -> Ask | None:
         """Return the question that was asked about exactly this call, and let its request replay under any rules."""
         found = None
-        for one in self.questions:
-            if one.kind == "step" and Arguments((tool, arguments), {}).differing(one.digest or "") is None:
+        for question in self.questions:
+            if question.kind == "step" and question.has_arguments(tool, arguments):
                 found = Ask(rest_of_run=True)
-            elif one.kind == "request" and one.begun is not None:
-                message = decode(one.begun.value)["prompt"]
-                rule = Ask(message=message, rest_of_run=found is not None)
-                text = Arguments((message, payload_of(rule, tool, arguments)), {})
-                if text.differing((one.digest or "").partition(".")[0]) is None:
-                    one.accepted.add((one.name, text.digest))
+            elif (prompt := question.prompt) is not None:
+                rule = Ask(message=prompt, rest_of_run=found is not None)
+                if question.adopt_request(prompt, payload_of(rule, tool, arguments)):
                     return rule
         return found
 
 
-def _order(records: Sequence[Recorded]) -> tuple[bool, float]:
+def _is_question(record: PastOperation) -> bool:
+    return (record.kind, record.name) in _QUESTIONS
+
+
+def _order(records: Sequence[PastOperation]) -> tuple[bool, float]:
     """Return when the first of some records was made. Those that a retry has set aside follow those that it keeps."""
-    attempt = executing_attempt.get()
-    kept = {} if attempt is None else attempt.replay.recorded
-    return min(((kept.get(one.position) is not one, one.last.number) for one in records), default=(True, float("inf")))
+    return min(((record.is_set_aside, record.event_number) for record in records), default=(True, float("inf")))
 
 
 class Verdict:
@@ -110,12 +105,12 @@ class Verdict:
         self._stored: dict[str, Any] = {}
         self._is_inferred = False
         alone = CallRecord.of_verdict(call, tool, arguments)
-        self._attempt = attempt = executing_attempt.get() if alone.is_durable else None
-        if attempt is None:
+        self._run = workflow_run() if alone.is_durable else None
+        if self._run is None:
             return
-        self._branch = attempt.scheduler.branch_here()
+        self._look_ahead = self._run.lookahead()
         self._record = alone if record is None or alone.fields else record
-        self._form = None if self._record is alone else Arguments((tool, arguments), {}).digest
+        self._form = None if self._record is alone else digest_of_arguments(tool, arguments)
         self._stored = dict(alone.fields or self._record.fields.get("verdicts", {}).get(self._form, {}))
         self.rule = self._replayed() if self._stored else self._inferred()
         self.record()
@@ -138,7 +133,7 @@ class Verdict:
         history, current = self._history(self.arguments), self._current
         if (asked := history.question_about(self.tool, self.arguments)) is not None:
             self._is_inferred = True
-            self.is_from_release = any(one.kind == "request" and one.completed for one in history.questions)
+            self.is_from_release = any(one.kind == "request" and one.has_outcome for one in history.questions)
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
         if isinstance(current, Allow) and self._form and not history.is_over and is_passed_by_release():
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
@@ -146,24 +141,28 @@ class Verdict:
 
     def _history_here(self, arguments: dict[str, Any]) -> History:
         """Return the history of a call whose step only the user's code knows."""
-        assert self._attempt is not None
-        replay, branch, hosted = self._attempt.replay, self._branch, hosting.get()
-        if branch is None:
-            assert hosted is not None
-            records = hosted.numbering.records.values()
-            # Without a verdict, a request among other operations may be about an equal call.
-            is_own = self._stored or all((one.kind, one.name) in _QUESTIONS for one in records)
-            own = [one for one in (records if is_own else ()) if group_of(one.position) == hosted.numbering.position]
-            return History(own, is_passed=replay.expected is not None)
-        position = f"{branch.prefix}{branch.count + 1}"
-        first, second = replay.recorded.get(position), replay.recorded.get(after(position))
-        own = [one for one in (first, first and first.name == EARLIER_CONSENT and second) if one]
-        moved = replay.reusable.with_name("request", "approval") if self._stored else ()
-        return History([*own, *moved], is_passed=replay.has_passed(position))
+        assert self._run is not None
+        if self._look_ahead is None:
+            return self._history_in_host()
+        first, second, is_passed = self._look_ahead()
+        consent = [first]
+        if first is not None and first.name == EARLIER_CONSENT:
+            consent.append(second)
+        if self._stored:
+            consent += self._run.reusable_approvals()
+        return History([record for record in consent if record is not None], is_passed=is_passed)
+
+    def _history_in_host(self) -> History:
+        host = current_host()
+        assert host is not None
+        # Without a verdict, a request among other operations may be about an equal call.
+        is_own = self._stored or all(map(_is_question, host.past_operations()))
+        consent = list(host.past_operations(with_nested=False)) if is_own else []
+        return History(consent, is_passed=host.run.has_more_to_replay)
 
     def denial_after_approval(self, approved: dict[str, Any]) -> str | None:
         """Return the reason for which the policy stops a call that people have approved, if it has not begun."""
-        if "deny" not in self._stored and self._attempt is not None:
+        if "deny" not in self._stored and self._run is not None:
             is_known = approved == self.arguments and callable(self._policy)
             rule = self._current if is_known else rule_for(self._policy, self.tool, approved)
             if isinstance(rule, Deny) and not self._history(approved).is_over:
@@ -172,9 +171,11 @@ class Verdict:
 
     def record(self) -> None:
         """Store the verdict. A first one waits for the end of the replay, which may still contradict it."""
-        attempt, rule = self._attempt, self.rule
-        if attempt is None or not (self._stored or (attempt.replay.expected is None and not self.is_from_release)):
+        if self._run is None:
             return
+        if not self._stored and (self._run.has_more_to_replay or self.is_from_release):
+            return
+        rule = self.rule
         self._stored["tool"] = self.tool
         if isinstance(rule, Ask):
             ask = {"config": rule.config.to_wire(), "message": rule.message, "rest_of_run": rule.rest_of_run}

@@ -7,19 +7,20 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation.extras import require_extra
+from osprotocol._runtime.adapters import about
+from osprotocol.agents._hosted import this_run
 
 require_extra("claude", "osprotocol.agents.claude")
 
 from claude_agent_sdk import ClaudeAgentOptions, Message, ResultMessage, create_sdk_mcp_server, tool
 
-from osprotocol._runtime.core.attempt import executing_attempt
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._claude.session import CONTINUE, Part, Parts, Turn
 from osprotocol.agents._claude.totals import added_up
 from osprotocol.agents._claude.transcript import Entries as Entries
 from osprotocol.agents._decisions import ALLOW_ALL, outcome_of
-from osprotocol.agents._hosted import about, as_step
+from osprotocol.agents._hosted import as_step
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._verdicts import Verdict
@@ -70,9 +71,7 @@ async def run_claude(
         is_found = ClosedOver(create_sdk_mcp_server("probe", tools=[probe])).has_found(probe.handler)
         require_internal(is_found, "claude-agent-sdk", "a server that shows the functions of its tools")
     variables = ClosedOver(options.hooks, options.can_use_tool, options.mcp_servers, options.stderr, on_message)
-    attempt = executing_attempt.get()
-    assert attempt is not None
-    earlier = attempt.local(_Earlier)
+    earlier = this_run().local(_Earlier)
     turn = Turn(prompt, options, policy, on_message, stream, variables, list(earlier))
     past = turn.past
     told: Any = {"prompt": prompt}

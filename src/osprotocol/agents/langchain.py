@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation.extras import require_extra
+from osprotocol._runtime.adapters import about
 
 require_extra("langchain", "osprotocol.agents.langchain")
 
@@ -29,7 +30,6 @@ from osprotocol.agents._calls import CallRecord, has_lone_verdicts
 from osprotocol.agents._decisions import ALLOW_ALL, Outcome, decide, edit_notice, stop_if_removed
 from osprotocol.agents._hosted import (
     StepSettings,
-    about,
     host_records,
     is_old_journal,
     setting,

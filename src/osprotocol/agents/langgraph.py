@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import Any
 
 from osprotocol._foundation.extras import require_extra
+from osprotocol._runtime.adapters import about, as_first_seen
 
 require_extra("langgraph", "osprotocol.agents.langgraph")
 
@@ -18,7 +19,6 @@ from langgraph.types import Command, GraphOutput, Interrupt
 
 from osprotocol._definition.options import approval_config
 from osprotocol._values.identity.copies import Copier
-from osprotocol.agents._hosted import about, as_first_seen
 from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
 from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
 from osprotocol.agents._langgraph.nodes import Rewriter

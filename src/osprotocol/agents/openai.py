@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, TypeVar, cast
 
 from osprotocol._foundation.extras import require_extra
+from osprotocol._runtime.adapters import about, as_first_seen
 
 require_extra("openai-agents", "osprotocol.agents.openai")
 
@@ -26,7 +27,7 @@ from agents import (
 )
 
 from osprotocol.agents._decisions import ALLOW_ALL
-from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of, warn, workflow_context
+from osprotocol.agents._hosted import StepSettings, label_of, warn, workflow_context
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai import guardrails, models, runner, tools
 from osprotocol.agents._openai.scope import Options, Scope, scope

@@ -8,6 +8,7 @@ from typing import Any
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.frozen_time import shown_now
+from osprotocol._runtime.adapters import as_first_seen
 
 require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
@@ -43,7 +44,6 @@ from osprotocol.agents._calls import Response
 from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import (
     StepSettings,
-    as_first_seen,
     as_step,
     is_hosted,
     is_old_journal,

@@ -8,10 +8,11 @@ from itertools import count
 import pytest
 
 from osprotocol import current_context, testing, workflow
+from osprotocol._runtime.adapters import about
 from osprotocol._runtime.marks import subject_of
 from osprotocol.agents import Ask
 from osprotocol.agents._decisions import decide
-from osprotocol.agents._hosted import about, as_step, label_of
+from osprotocol.agents._hosted import as_step, label_of
 from osprotocol.agents._verdicts import Verdict
 from osprotocol.errors import RunFailedError, StepFailedError
 

@@ -25,10 +25,11 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, PrivateAttr
 
 from osprotocol import Retry, current_context, testing, workflow
+from osprotocol._runtime.adapters import about, as_first_seen
 from osprotocol._values.state.patches import PatchReader, PatchWriter
 from osprotocol._values.state.snapshots import Snapshot
 from osprotocol.agents._claude.closures import ClosedOver
-from osprotocol.agents._hosted import about, as_first_seen, as_step
+from osprotocol.agents._hosted import as_step
 from osprotocol.errors import RunFailedError
 
 

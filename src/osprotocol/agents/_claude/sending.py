@@ -6,7 +6,7 @@ from typing import Any
 
 from claude_agent_sdk import AssistantMessage, Message, StreamEvent, TextBlock, ToolResultBlock, ToolUseBlock
 
-from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._claude.transcript import Call, blocks_of
 from osprotocol.agents._streaming import EVENTS, Stream, as_part, call_part, result_part
 
@@ -17,7 +17,7 @@ _NO_MODEL = "<synthetic>"
 class Sender:
     """Tokens are a draft until Claude reports their block. It reports none that it drops for a retry or a fallback."""
 
-    def __init__(self, step: RunningStep, stream: Stream) -> None:
+    def __init__(self, step: AgentStep, stream: Stream) -> None:
         self._step, self._stream = step, stream
         self._draft: list[str] = []
         self._tool_by_id: dict[str, str] = {}

@@ -23,7 +23,7 @@ from claude_agent_sdk import (
 from claude_agent_sdk.types import DeferredToolUse
 
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.calls import Calls, with_call_ids
 from osprotocol.agents._claude.closures import ClosedOver
@@ -33,7 +33,7 @@ from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, sess
 from osprotocol.agents._claude.transcript import FOR_CALLER, Call, Entries, Transcript, is_prompt
 from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._decisions import Outcome
-from osprotocol.agents._hosted import warn
+from osprotocol.agents._hosted import agent_step, key_prefix, this_run, warn
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents.policy import Policy
 from osprotocol.codec import StepCodec
@@ -114,9 +114,8 @@ class Turn:
 
     async def next_part(self) -> Part:
         """The body of a step."""
-        step = current_step()
-        assert isinstance(step, RunningStep)
-        name = [step.idempotency_key.removeprefix(step.run.state.root_of_steps), self.prompt]
+        step = agent_step()
+        name = [step.idempotency_key.removeprefix(key_prefix()), self.prompt]
         record = CallRecord.in_step(name, None, "session", None)
         is_repeated = bool(record.fields)
         if not is_repeated:
@@ -130,16 +129,13 @@ class Turn:
             return await _Session(self, step, name, changes, record.fields["shares_key"]).run(is_repeated)
 
 
-def _is_from_release(step: RunningStep) -> bool:
+def _is_from_release(step: AgentStep) -> bool:
     """Whether a release up to 0.3.0 has begun a step. It gave the step's key to all calls, and recorded none."""
-    replay, root = step.journal.replay, step.run.state.root_of_steps
-    known = (replay.recorded.get(step.position), *replay.interrupted.values(), *replay.displaced.values())
-    old = (one for one in known if one is not None and one.format < SAFE_RECOVERY)
-    return any((one.key or f"{root}:{one.position}") == step.idempotency_key for one in old)
+    return any(earlier.format < SAFE_RECOVERY for earlier in this_run().earlier_tries(step))
 
 
 class _Session:
-    def __init__(self, turn: Turn, step: RunningStep, name: object, changes: Changes, shares_key: bool) -> None:
+    def __init__(self, turn: Turn, step: AgentStep, name: object, changes: Changes, shares_key: bool) -> None:
         self._turn, self._given, self._past = turn, turn.options, turn.past
         self._transcript = Transcript(turn.options, name)
         self._calls = Calls(turn.options, self._transcript, changes, step.idempotency_key, shares_key=shares_key)

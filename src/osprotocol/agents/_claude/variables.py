@@ -6,12 +6,10 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.marks import subject_of
-from osprotocol._runtime.shared_state import SharedState
+from osprotocol._runtime.adapters import digest_of_data
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.closures import ClosedOver
-from osprotocol.agents._hosted import warn
+from osprotocol.agents._hosted import this_run, warn
 from osprotocol.errors import WorkflowDefinitionError
 
 
@@ -23,21 +21,17 @@ class Changes:
     """The changes of one step so far. Its own record has them all, and reports those that cannot be stored."""
 
     def __init__(self, variables: ClosedOver, step: object) -> None:
-        attempt = executing_attempt.get()
-        assert attempt is not None
-        self._variables, self._step, self._running = variables, step, attempt.local(_Running)
+        run = this_run()
+        self._variables, self._step, self._running = variables, step, run.local(_Running)
         self._roots, self._count, self._has_overlap = variables.shared or {}, 0, False
         self._digests: dict[str, str] = {}
-        self._states = {
-            name: SharedState(name, root, attempt.caller.scope, is_strict=False, warn=lambda _: None, fail=lambda e: e)
-            for name, root in self._roots.items()
-        }
+        self._states = {name: run.track_changes(name, root, reports_losses=False) for name, root in self._roots.items()}
 
     def _record(self) -> CallRecord:
         return CallRecord.in_step(self._step, self._count, "variables", None)
 
     def _digest(self, name: str) -> str:
-        return subject_of(self._roots[name]).exact
+        return digest_of_data(self._roots[name])
 
     @asynccontextmanager
     async def kept(self) -> AsyncIterator[None]:

@@ -11,11 +11,10 @@ from langchain_core.messages import ToolMessage
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.errors import GraphBubbleUp
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._calls import BLOCKED, CallRecord
 from osprotocol.agents._guards import Guards, objection, warn_of_objection
-from osprotocol.agents._hosted import running_step, setting
+from osprotocol.agents._hosted import running_step, setting, this_run
 from osprotocol.agents._langgraph.sending import messages_in
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.values import GraphValues
@@ -69,11 +68,9 @@ class ToolGuards(Guards):
         """Fail the run unless the policy simply allows a call."""
         if self.durable is not None and not isinstance(rule_for(self.durable._rules, tool, arguments), Allow):
             error = WorkflowDefinitionError(tool, f"would run without the decision that the policy requires; {advice}")
-            attempt = executing_attempt.get()
-            assert attempt is not None
-            raise attempt.diagnostics.record(error)  # middleware makes texts of errors
+            this_run().fail(error)  # middleware makes texts of errors
 
-    def stops(self, execution: Callable[[], Sequence[Recorded]]) -> bool:
+    def stops(self, execution: Callable[[], Sequence[PastOperation]]) -> bool:
         """Whether a try must not begin, because the guards have blocked it on this replay or an earlier one."""
         if (objection.get() is None and "blocked" not in self.record.fields) or execution():
             return False

@@ -22,8 +22,8 @@ from langgraph.errors import GraphInterrupt
 from langgraph.pregel import Pregel
 from langgraph.types import interrupt
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol.agents._hosted import is_hosted, setting, takes_new_path, warn
+from osprotocol._runtime.adapters import workflow_run
+from osprotocol.agents._hosted import is_hosted, key_prefix, setting, takes_new_path, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, intercepting, options_of, using
 from osprotocol.agents._langgraph.interrupts import Scratch
@@ -61,7 +61,7 @@ class Answers:
         by_task = saver.questions if isinstance(saver, Scratch | Thread | NodeSaver) else Questions()
         self.task = config["metadata"]["langgraph_checkpoint_ns"].rpartition(":")[2]
         self._questions, self._is_of_step = by_task.get(self.task, {}), caller_by_index is not None
-        self._root = "" if (attempt := executing_attempt.get()) is None else attempt.claim.state.root_of_steps
+        self._root = key_prefix()
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
         self._used: set[int] = set()
         self._lock = threading.Lock()
@@ -106,9 +106,9 @@ class Answers:
             WorkflowDefinitionError: that has happened several times in a row.
         """
         unused = 0 if self.is_checked else len(self._scratchpad.resume) - 1 - max(self._used, default=-1)
-        attempt = executing_attempt.get()
+        run = workflow_run()
         # A retry may come with a repair.
-        is_retried = not is_hosted() and attempt is not None and not attempt.journal.has_new_outcome
+        is_retried = not is_hosted() and run is not None and not run.has_new_outcome
         if unused >= _ROUNDS and not is_retried:
             problem = f"asks another question each time it runs, so {unused} answers could not count; {_ADVICE}"
             raise WorkflowDefinitionError(self._name, problem) from None

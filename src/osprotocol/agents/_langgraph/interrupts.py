@@ -12,8 +12,8 @@ from pydantic import JsonValue, TypeAdapter, WithJsonSchema
 from pydantic_core import to_json
 
 from osprotocol._foundation import limits
+from osprotocol._runtime.adapters import about
 from osprotocol._values.schemas.reader import resolve
-from osprotocol.agents._hosted import about
 from osprotocol.agents._langgraph.threads import OwnSaver, Questions, interrupts_in
 from osprotocol.agents.consent import consent
 from osprotocol.agents.policy import Ask

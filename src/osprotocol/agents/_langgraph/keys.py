@@ -17,12 +17,9 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.errors import GraphInterrupt
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.marks import short_digest
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import AgentStep, PastOperation, digest_of_text
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._hosted import record_of, running_step, setting, takes_new_path, warn
+from osprotocol.agents._hosted import agent_step, key_prefix, record_of, setting, takes_new_path, warn
 from osprotocol.agents._langgraph.skips import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
 
@@ -39,28 +36,26 @@ class Visit:
     """
 
     def __init__(self) -> None:
-        attempt = executing_attempt.get()
-        self._root = "" if attempt is None else attempt.claim.state.root_of_steps
+        self._root = key_prefix()
         self.executions, self._inherits = 0, False
         self.key: str | None = None
         self.is_old = False
         self.guard = AnswerGuard()
-        self._record: Recorded | None = None
+        self._record: PastOperation | None = None
 
     def prepare(self, name: str, call: object, content: Any = None, *, has_tools: bool = False) -> None:
         """Call this before each `as_step`, with its arguments."""
         self.executions += 1
         self._record = found = record_of(name, call, content)
-        recorded = None if found is None else found.key or f"{self._root}:{found.position}"
+        recorded = None if found is None else found.idempotency_key
         is_changed = has_tools or self.executions > 1
         if is_changed and not takes_new_path([name, call, self.executions], is_recorded=recorded is not None):
             self.key, self.is_old = None, True
         self.key, self._inherits = self.key or recorded, self.key is not None
 
-    def enter(self) -> RunningStep:
+    def enter(self) -> AgentStep:
         """Give the key to the step that runs here."""
-        step = running_step()
-        assert isinstance(step, RunningStep)
+        step = agent_step()
         self.key = key = str(self.key) if self._inherits else step.idempotency_key
 
         def find_key() -> str:
@@ -187,7 +182,7 @@ class Calls(BaseCallbackHandler):
             return self._task_by_name.get(name, task) == task
 
         with self._lock:
-            name = next(filter(is_free, (short_digest(f"{kind} {number}".encode()) for number in count())))
+            name = next(filter(is_free, (digest_of_text(f"{kind} {number}") for number in count())))
             is_repeated = name not in self._by_name and self.visit.record(name).fields
             call = self._by_name[name] = _Call(name, _running_call(), id, task)
             if owner is not None:

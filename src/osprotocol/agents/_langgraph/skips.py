@@ -6,24 +6,14 @@ calling tools and reading idempotency keys, or it ends.
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._runtime.calls.compare import Difference
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._hosted import warn
 
-_ACCEPT = "osprotocol skipped answer", None
 _REFUSAL = re.compile(r"\b(no|false|reject\w*|den(y|ied)|declined?)\b", re.IGNORECASE)
-
-
-class _Skipped(Difference):
-    @property
-    def prompt(self) -> str:
-        return self.text
 
 
 class AnswerGuard:
@@ -34,8 +24,7 @@ class AnswerGuard:
     """
 
     def __init__(self) -> None:
-        self._attempt = executing_attempt.get()
-        self._asking: Recorded | None = None
+        self._asking: PastOperation | None = None
         self._effects = 0
         self._effects_before: int | None = None
         self.unused: Callable[[], list[Any]] = list
@@ -52,31 +41,28 @@ class AnswerGuard:
             return {"effects_so_far": self._effects}
         return {"skipped": True} if self._is_skipping() else {}
 
-    def load(self, fields: dict[str, Any], record: Recorded | None) -> None:
+    def load(self, fields: dict[str, Any], record: PastOperation | None) -> None:
         """Take in the outcome of an execution. It has a `record` if it was replayed, perhaps by other code."""
-        if fields.get("skipped") and self._asking is not None and _ACCEPT not in self._asking.accepted:
+        if fields.get("skipped") and self._asking is not None and not self._asking.may_skip_answer:
             self._stop("It has run, so check its effects; nothing after it has. Cancel the run")
-        is_kept = record is not None and self._attempt is not None and record.position in self._attempt.replay.recorded
+        is_kept = record is not None and record.is_position_kept
         self._asking, self._effects, self._effects_before = record if is_kept else None, 0, fields.get("effects_so_far")
 
     def _is_skipping(self) -> bool:
         """Unchanged code may ask only until something is repaired, so there it takes a refusal to stop the run."""
         asking, answers = self._asking, self.unused()
-        if asking is None or self._attempt is None or not answers or _ACCEPT in asking.accepted:
+        if asking is None or not answers or asking.may_skip_answer:
             return False
-        if asking.code != self._attempt.claim.workflow.code or _REFUSAL.search(repr(answers)):
+        if asking.is_from_other_code or _REFUSAL.search(repr(answers)):
             return True
         warn(f"{asking.name!r} ran again, and went on without the answer to its interrupt()", in_steps=True)
         return False
 
     def _stop(self, advice: str) -> None:
-        attempt, asking = self._attempt, self._asking
-        assert attempt is not None
+        asking = self._asking
         assert asking is not None
         text = (
             f"{asking.name!r} no longer calls the interrupt() that a person has answered. {advice}, "
             f"or answer 'accept' to continue without that answer."
         )
-        difference = _Skipped(asking.position, f"an answer for {asking.name}", "no interrupt()", text, {}, _ACCEPT)
-        attempt.worker.on_loop(lambda: None if attempt.claim.is_over else attempt.stop_for_mismatch(difference))
-        raise asyncio.CancelledError("the run no longer runs here")
+        asking.stop_for_skipped_answer("no interrupt()", text)

@@ -14,7 +14,7 @@ from langgraph.graph import MessagesState, StateGraph
 from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._foundation.ids import random_uuid
-from osprotocol._runtime.marks import subject_of
+from osprotocol._runtime.adapters import digest_of_data
 from osprotocol._values.inspection.kinds import LIVE, fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
 from osprotocol.agents._internals import require_internal
@@ -129,7 +129,7 @@ def digest_of(value: Any, *, as_shown: bool = False) -> str:
             return part.model_copy(update={"id": None})
         return re.sub(r" at 0x\w+", "", repr(part)) if as_shown and kind_of(part) in LIVE else part
 
-    return subject_of(_mapped(value, stable)).exact
+    return digest_of_data(_mapped(value, stable))
 
 
 def _mapped(value: Any, change: Callable[[Any], Any], depth: int = 0) -> Any:

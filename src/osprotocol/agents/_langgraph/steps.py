@@ -22,8 +22,7 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol.agents._hosted import StepSettings, as_step, record_of, setting, warn
+from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
@@ -170,7 +169,7 @@ class NodeStep:
         self._visit.load(found)
         if sending is not None and recorded is not None and self._is_replayed:
             update = with_state(found.get(_UPDATE, found.get(_PARENT)), self._state)
-            sending.settle(update, (recorded.name or "", recorded.position), is_sent=True)
+            sending.settle(update, (recorded.name, recorded.position), is_sent=True)
             if recorded.format < SAFE_RECOVERY:
                 transcript.skip_results()
         if _PARENT in found:
@@ -209,7 +208,8 @@ class NodeStep:
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
         changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=graphs)
-        if sending is not None and isinstance(step := current_step(), RunningStep):
+        if sending is not None:
+            step = agent_step()
             self._run.repeated[self._task] = step.position
             if self._repeats is not None:
                 step.discard_parts_of(self._repeats)

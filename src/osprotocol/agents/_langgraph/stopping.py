@@ -9,7 +9,7 @@ from langchain_core.messages import AIMessage, ToolMessage
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER, END
 from langgraph.pregel import Pregel
 
-from osprotocol._runtime.replay import STOPPED_TURN
+from osprotocol._runtime.adapters import stopped_turn_name
 from osprotocol.agents._hosted import INTERRUPTED, keeps_stopped_turn
 from osprotocol.agents._langgraph.sending import messages_in
 from osprotocol.agents._langgraph.state import message_keys
@@ -32,7 +32,7 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     thread, keys = graph.checkpointer, message_keys(graph)
     if not (isinstance(thread, Thread) and thread.latest):
         return
-    if not keeps_stopped_turn(f"{STOPPED_TURN}thread.checkpoints", thread.id):
+    if not keeps_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
         return
     state = await graph.aget_state(thread.latest)
     returned = (one for task in state.tasks for one in messages_in(thread.results.get(task.id)))
@@ -49,7 +49,7 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
         if results:
             await thread.aput_writes(config, list(results.items()), _NO_TASK)
             await graph.aupdate_state(thread.latest, None, as_node=END)
-    await thread.save(prefix=STOPPED_TURN)
+    await thread.save(is_stopped=True)
 
 
 def _missing_results(messages: Any, known: dict[str, ToolMessage]) -> list[AIMessage | ToolMessage]:

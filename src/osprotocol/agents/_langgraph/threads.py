@@ -16,6 +16,7 @@ from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.types import Command, Interrupt
 
 from osprotocol._foundation.ids import random_uuid
+from osprotocol._runtime.adapters import stopped_turn_name
 from osprotocol.agents._hosted import as_step, is_hosted
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.checkpoints import CheckpointLog
@@ -203,16 +204,19 @@ class Thread(BaseCheckpointSaver[Any]):
     def _place(self) -> str:
         return f"{self._token} {self._configurable.get('thread_id')}"
 
-    async def save(self, *, has_failed: bool = False, prefix: str = "") -> str | None:
+    async def save(self, *, has_failed: bool = False, is_stopped: bool = False) -> str | None:
         """Write the checkpoints of the call, unless an earlier pass did. Returns the id of the last one.
 
-        What a call that `has_failed` writes does not stand for what its retry has to write. `prefix` begins the names
-        of the steps.
+        What a call that `has_failed` writes does not stand for what its retry has to write. One that `is_stopped` was
+        cancelled.
         """
         if not self._log.entries:
             return None
         known, call = self._journaled, [self.id, "failed"] if has_failed else self.id
         interrupts = [one for _, several in sorted(self.interrupts.items()) for one in several]
+
+        def named(name: str) -> str:
+            return stopped_turn_name(name) if is_stopped else name
 
         async def record() -> dict[str, Any]:
             return {"log": self._log.dump(known), "interrupts": [one.id for one in interrupts]}
@@ -221,12 +225,12 @@ class Thread(BaseCheckpointSaver[Any]):
             await self._write(log)
             return self._place
 
-        found = await as_step(f"{prefix}thread.checkpoints", call, record)
+        found = await as_step(named("thread.checkpoints"), call, record)
         log = CheckpointLog(self.serde, found["log"]["entries"], known | found["log"]["values"])
         for interrupt, id in zip(interrupts, found["interrupts"], strict=False):
             self._pass.first_ids[interrupt.id], interrupt.id = id, id
         last = log.last_id(self._namespace)
-        if await as_step(f"{prefix}thread.write", call, write, raises=(Exception,)) != self._place and last is not None:
+        if await as_step(named("thread.write"), call, write, raises=(Exception,)) != self._place and last is not None:
             head = await self._head()
             if head is None or head < last or (head == last and self._place in self._pass.restored):
                 self._pass.restored.add(self._place)

@@ -15,9 +15,8 @@ from typing import Any
 from langgraph.prebuilt import ToolNode
 from langgraph.runtime import get_runtime
 
-from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.shared_state import SharedState
-from osprotocol.agents._hosted import setting
+from osprotocol._runtime.adapters import ChangeTracker
+from osprotocol.agents._hosted import setting, this_run
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.keys import Calls, ModelCall, model_call
@@ -44,11 +43,9 @@ class NodeTools:
     _skipped: list[ModelCall] = field(default_factory=list)
 
     @cached_property
-    def _shared(self) -> dict[str, SharedState]:
-        attempt = executing_attempt.get()
-        assert attempt is not None
-        watch = partial(SharedState, is_strict=False, warn=attempt.claim.warn_once, fail=attempt.diagnostics.record)
-        return {name: watch(name, root, attempt.caller.scope) for name, root in self.roots.items()}
+    def _shared(self) -> dict[str, ChangeTracker]:
+        run = this_run()
+        return {name: run.track_changes(name, root, reports_losses=True) for name, root in self.roots.items()}
 
     async def invoke(self, node: Any, state: Any, config: Any) -> Any:
         """Run a `ToolNode`. An interrupt or an error waits for the other calls, which it would leave behind."""

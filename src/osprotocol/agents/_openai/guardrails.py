@@ -8,8 +8,7 @@ from typing import Any
 
 from agents import FunctionTool, ToolGuardrailFunctionOutput, ToolInputGuardrail, ToolOutputGuardrail
 
-from osprotocol._runtime.marks import short_digest
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import PastOperation, digest_of_text
 from osprotocol.agents._calls import BLOCKED, CallRecord
 from osprotocol.agents._guards import Guards, objection, warn_of_objection
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope
@@ -63,7 +62,7 @@ def _recorded(run: Callable[..., Any]) -> Any:
 
 
 def _stage_of(output: Any) -> str:
-    return f"output {short_digest(str(output).encode(errors='replace'))}"
+    return f"output {digest_of_text(str(output), errors='replace')}"
 
 
 def _name_of(guardrail: Any) -> str:
@@ -83,7 +82,7 @@ def as_filtered(record: CallRecord, tool: FunctionTool, output: Any) -> Any:
     return output if any(_name_of(one) == name for one in tool.tool_output_guardrails or ()) else message
 
 
-def objection_to(scope: Scope, call: ToolCall, execution: Callable[[], list[Recorded]]) -> str | None:
+def objection_to(scope: Scope, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> str | None:
     """What the model is told about a call that has no result, and that a guardrail has blocked only on replay."""
     record = scope.record_of(call)
     objection.set(scope.objections.get(call.id, objection.get()))  # each call has its own task

@@ -7,7 +7,8 @@ from typing import Any, cast
 
 from agents import Agent, Runner, RunResult, RunResultStreaming, RunState
 
-from osprotocol.agents._hosted import about, is_old_journal, setting, warn
+from osprotocol._runtime.adapters import about
+from osprotocol.agents._hosted import is_old_journal, setting, warn
 from osprotocol.agents._openai.scope import Scope, current_scope, scope
 from osprotocol.agents._openai.sessions import SessionInSteps, problem_of, watch
 from osprotocol.agents._openai.warnings import NOT_DURABLE

@@ -14,7 +14,7 @@ from agents.items import ToolApprovalItem
 from agents.tool import get_function_tool_origin
 from pydantic_core import to_jsonable_python
 
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import PastOperation
 from osprotocol.agents._calls import Call, CallRecord, Response
 from osprotocol.agents._decisions import Outcome, current_rule, decide, may_hold
 from osprotocol.agents._hosted import (
@@ -156,7 +156,7 @@ class Scope:
         """Whether a call was decided before its guardrails ran."""
         return (call.tool, call.id) in self._grants
 
-    async def permit(self, call: ToolCall, execution: Callable[[], list[Recorded]]) -> Outcome:
+    async def permit(self, call: ToolCall, execution: Callable[[], list[PastOperation]]) -> Outcome:
         """Whether a call that the SDK is about to make may run. `execution` gives what the journal has of it."""
         policy = self.options.policy
         granted = self._grants.pop((call.tool, call.id), None)
@@ -194,7 +194,7 @@ class Scope:
         call, step_calls = _call_of(item)
         policy = {} if call.is_broken and callable(self.options.policy) else self.options.policy
 
-        def execution() -> list[Recorded]:
+        def execution() -> list[PastOperation]:
             if outer_call is not None:  # its step is out of sight, in the continuation of an agent as a tool
                 return host_records(outer_call)
             steps = [one for id in step_calls for one in step_records(self.step_name(call.tool, id), id)]
@@ -214,7 +214,7 @@ class Scope:
         policy: Policy,
         call: ToolCall,
         record: CallRecord,
-        execution: Callable[[], list[Recorded]],
+        execution: Callable[[], list[PastOperation]],
         *,
         is_guarded: bool,
         was_unasked: bool,

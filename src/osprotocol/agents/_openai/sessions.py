@@ -12,7 +12,7 @@ from agents import ItemHelpers, OpenAIConversationsSession, Session, SQLiteSessi
 from agents.memory import is_openai_responses_compaction_aware_session
 from pydantic_core import to_jsonable_python
 
-from osprotocol._runtime.replay import STOPPED_TURN
+from osprotocol._runtime.adapters import stopped_turn_name
 from osprotocol.agents._hosted import (
     INTERRUPTED,
     as_step,
@@ -57,7 +57,8 @@ def watch(session: Session) -> None:
 
 async def save_stopped(scope: Scope, session: Session | None) -> None:
     """Add the round of tool calls that a cancel has interrupted. The SDK stores a round only when it has ended."""
-    calls, name = [one for one in scope.response if one.type == "function_call"], f"{STOPPED_TURN}session.add_items"
+    calls = [one for one in scope.response if one.type == "function_call"]
+    name = stopped_turn_name("session.add_items")
     ids = [call.call_id for call in calls]
     if session is None or not calls or not keeps_stopped_turn(name, ids):
         return

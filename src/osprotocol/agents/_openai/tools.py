@@ -43,7 +43,7 @@ from agents.tool import (
 from agents.tool_context import ToolContext
 from pydantic_core import to_jsonable_python
 
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.adapters import PastOperation
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
@@ -128,7 +128,7 @@ class _ToolStep(StepCodec[_Outcome]):
         self._call, self._record, self._context = call.id, scope.record_of(call), context
         self._transcript = scope.transcript
 
-    def records(self) -> list[Recorded]:
+    def records(self) -> list[PastOperation]:
         return step_records(self.name, self._call)
 
     async def run(self, body: Callable[[], Any], *, is_filtered: bool = False) -> Any:

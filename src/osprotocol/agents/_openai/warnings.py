@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from osprotocol._runtime.watchers import on_library_task
+from osprotocol._runtime.adapters import watch_library_tasks
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.scope import scope
@@ -26,4 +26,4 @@ def _notice(module: str) -> None:
         warn(NOT_DURABLE)
 
 
-on_library_task.append(_notice)
+watch_library_tasks(_notice)

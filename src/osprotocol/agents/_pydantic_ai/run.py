@@ -9,7 +9,7 @@ from typing import Any
 from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolCallPart, ToolReturnPart
 from pydantic_ai.tools import RunContext
 
-from osprotocol._runtime.core.attempt import executing_attempt
+from osprotocol._runtime.adapters import workflow_run
 from osprotocol.agents._calls import Call, Response
 from osprotocol.agents._hosted import INTERRUPTED, is_hosted, is_recorded, is_replaying
 from osprotocol.agents._transcript import Transcript
@@ -60,10 +60,10 @@ class AgentRun:
 
     def ran_unasked(self, name: str, call: object) -> bool:
         """Whether a release has made a call that it made no step of, or may have: its workflow waits for something."""
-        attempt = executing_attempt.get()
-        if not self.is_from_release or attempt is None:
+        run = workflow_run()
+        if not self.is_from_release or run is None:
             return False
-        is_waiting = any(one.completed is None for one in attempt.replay.recorded.values())
+        is_waiting = not all(operation.has_outcome for operation in run.past_operations())
         return is_waiting or is_replaying() or is_recorded(name, call)
 
     def ran_without_step(self, name: str, call: object) -> bool:

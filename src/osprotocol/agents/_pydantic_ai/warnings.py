@@ -11,7 +11,7 @@ from pydantic_ai.agent import Agent
 from pydantic_ai.durable_exec import BaseDurabilityCapability
 from pydantic_ai.tools import RunContext
 
-from osprotocol._runtime.watchers import on_library_task
+from osprotocol._runtime.adapters import watch_library_tasks
 from osprotocol.agents._hosted import warn
 
 
@@ -28,4 +28,4 @@ def _notice(module: str) -> None:
         frame = frame.f_back
 
 
-on_library_task.append(_notice)
+watch_library_tasks(_notice)
