@@ -55,7 +55,7 @@ def dumped(annotation: Any, value: Any) -> Any:
 
 def problem(annotation: Any, value: Any) -> tuple[str, str]:
     with pytest.raises(InvalidValueError) as caught:
-        Codec[Any](annotation, "result of step 'load'").dump(value)
+        Codec[Any](annotation, "result of step 'load'", is_step_result=True).dump(value)
     assert str(caught.value).startswith("result of step 'load' is not valid: $")
     return caught.value.problems[0]
 
@@ -146,7 +146,7 @@ def test_a_type_that_cannot_be_stored_is_the_workflows_mistake() -> None:
         pass
 
     with pytest.raises(WorkflowDefinitionError, match="is not supported"):
-        Codec[Any](Strange, "result of step 'load'").dump(Strange())
+        Codec[Any](Strange, "result of step 'load'", is_step_result=True).dump(Strange())
 
 
 def test_what_a_type_leaves_out_is_gone_at_once() -> None:
@@ -231,7 +231,7 @@ def test_size_is_limited_by_name() -> None:
     with pytest.raises(
         LimitExceededError, match=r"result of step 'load': [\d,]+ bytes, over the limit VALUE_BYTES = 67,108,864"
     ):
-        Codec[Any](str, "result of step 'load'").dump("x" * limits.VALUE_BYTES)
+        Codec[Any](str, "result of step 'load'", is_step_result=True).dump("x" * limits.VALUE_BYTES)
 
 
 @pytest.mark.slow

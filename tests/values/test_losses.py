@@ -261,7 +261,7 @@ def test_a_collection_of_models_with_an_arbitrary_type_may_be_empty(annotation: 
 )
 def test_an_undeclared_result_that_cannot_be_stored_says_why(value: Any, said: str) -> None:
     with pytest.raises(InvalidValueError, match=said):
-        Codec[Any](Any, "result of step 'load'").dump(value)
+        Codec[Any](Any, "result of step 'load'", is_step_result=True).dump(value)
 
 
 def test_a_frame_without_pyarrow_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 def step_result_codec(annotations: Annotations, what: str, is_task_kept: bool | None) -> Codec[Any]:
     """Return the codec of a step's result. A type that is defined later is resolved on first use."""
-    found, make = annotations.resolvable("return"), functools.partial(result_codec, is_task_kept=is_task_kept)
+    found = annotations.resolvable("return")
+    make = functools.partial(result_codec, is_step_result=True, is_task_kept=is_task_kept)
     return make(found["return"], what) if found else deferred(lambda: make(annotations.resolve("return", what), what))
 
 
@@ -42,14 +43,18 @@ def title_template(
     return deferred(with_all_types) if missing else title
 
 
-def result_codec(annotation: Any, what: str, is_task_kept: bool | None = None) -> Codec[Any]:
+def result_codec(
+    annotation: Any, what: str, *, is_step_result: bool = False, is_task_kept: bool | None = None
+) -> Codec[Any]:
     """Return the codec of a result with that annotation."""
     from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
     from osprotocol._values.serialization.task_result import TaskResult
 
     # A workflow that only ends chapters never returns, and so says.
     annotation = None if annotation in (NoReturn, Never) else annotation
-    return Codec(annotation, what) if is_task_kept is None else TaskResult(annotation, what, is_kept=is_task_kept)
+    if is_task_kept is None:
+        return Codec(annotation, what, is_step_result=is_step_result)
+    return TaskResult(annotation, what, is_kept=is_task_kept)
 
 
 def own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:

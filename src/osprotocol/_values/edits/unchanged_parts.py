@@ -51,30 +51,50 @@ def zones_in(value: Any, notes: Notes) -> dict[str, str]:
 
 
 def _kept(before: Any, after: Any, notes: Notes) -> Notes:
+    """Those of the notes on `before` that still hold for `after`."""
     if not notes or canonical(before) == canonical(after):
         return notes
     kept: Notes = {name: notes[name] for name in _OF_THE_CONTAINER if name in notes}
     if isinstance(before, dict) and isinstance(after, dict):
-        # Notes go by a field's name and JSON may go by its alias. Such notes stay: they apply only where they fit.
-        kept["fields"] = {
-            name: _kept(before[name], after.get(name), inner) if name in before else inner
-            for name, inner in notes.get("fields", {}).items()
-        }
-        changed = {key for key in after if key not in before or canonical(before[key]) != canonical(after[key])}
-        if "set" in notes and changed <= set(notes["set"]):
-            kept["set"] = notes["set"]
-        positions = {key: position for position, key in enumerate(before)}
-        kept["keys"] = [_at(notes, "keys", positions.get(key)) or 0 for key in after]
-        kept["items"] = [_kept(before.get(key), after[key], _at(notes, "items", positions.get(key))) for key in after]
+        kept |= _kept_by_name(before, after, notes) | _kept_by_position(before, after, notes)
     elif isinstance(before, list) and isinstance(after, list):
-        kept["items"] = [
-            {} if old is None else _kept(before[old], after[new], _at(notes, "items", old))
-            for old, new in paired_items(before, after)
-            if new is not None
-        ]
+        kept["items"] = _kept_items(before, after, notes)
     else:  # a zone applies only where the new time has its offset
         return {"zone": notes["zone"]} if "zone" in notes else {}
-    return {name: inner for name, inner in kept.items() if (any(inner) if isinstance(inner, list) else inner)}
+    return _without_empty(kept)
+
+
+def _kept_by_name(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
+    # Notes go by a field's name and JSON may go by its alias. Such notes stay: they apply only where they fit.
+    fields = {
+        name: _kept(before[name], after.get(name), inner) if name in before else inner
+        for name, inner in notes.get("fields", {}).items()
+    }
+    changed = {key for key in after if key not in before or canonical(before[key]) != canonical(after[key])}
+    if "set" in notes and changed <= set(notes["set"]):
+        return {"fields": fields, "set": notes["set"]}
+    return {"fields": fields}
+
+
+def _kept_by_position(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:
+    """The notes on the keys and values of a mapping, moved to where each key is now."""
+    positions = {key: position for position, key in enumerate(before)}
+    return {
+        "keys": [_at(notes, "keys", positions.get(key)) or 0 for key in after],
+        "items": [_kept(before.get(key), after[key], _at(notes, "items", positions.get(key))) for key in after],
+    }
+
+
+def _kept_items(before: list[Any], after: list[Any], notes: Notes) -> list[Notes]:
+    return [
+        {} if old is None else _kept(before[old], after[new], _at(notes, "items", old))
+        for old, new in paired_items(before, after)
+        if new is not None
+    ]
+
+
+def _without_empty(notes: Notes) -> Notes:
+    return {name: inner for name, inner in notes.items() if (any(inner) if isinstance(inner, list) else inner)}
 
 
 def _at(notes: Notes, name: str, position: int | None) -> Notes:

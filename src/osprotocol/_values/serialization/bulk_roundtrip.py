@@ -60,10 +60,17 @@ class SameColumns:
         if cls in (set, frozenset) and columns.hold_scalars(values):
             return _equal(values, backs)
         if kind_of_class(cls) == "atom":
-            notes = list(map(self._notes_on, values, backs))
-            if None in notes:
-                raise IrregularError
-            return [one or None for one in notes]
+            return self._atoms(values, backs)
+        return self._records(cls, values, backs, depth)
+
+    def _atoms(self, values: list[Any], backs: list[Any]) -> list[Notes | None]:
+        found = list(map(self._notes_on, values, backs))
+        if None in found:
+            raise IrregularError
+        return [notes or None for notes in found]
+
+    def _records(self, cls: type, values: list[Any], backs: list[Any], depth: int) -> list[Notes | None]:
+        """The notes on dicts, models or dataclasses of one class."""
         if cls in self._excluding:
             raise IrregularError
         if cls is dict:

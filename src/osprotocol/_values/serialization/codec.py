@@ -18,7 +18,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, cast, get_origin
 
 from pydantic import ValidationError
-from pydantic_core import PydanticSerializationError, from_json, to_json
+from pydantic_core import from_json, to_json
 
 from osprotocol._foundation import limits
 from osprotocol._values.annex import PROVENANCE, Notes, annex_for, has_annex, notes_in
@@ -45,6 +45,7 @@ from osprotocol._values.serialization.substitution import (
     with_plain_text,
     with_plain_times,
 )
+from osprotocol._values.serialization.write_errors import OR_CODEC, WRITE_ERRORS, unwritable
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 if TYPE_CHECKING:
@@ -61,9 +62,7 @@ _UNDECLARED: Final[frozenset[type]] = frozenset(
 """The containers that need no declared type."""
 _MANY_OBJECTS_BYTES: Final = 65_536
 """Longer JSON is read while the garbage collector rests."""
-_OR_CODEC: Final = "or pass a StepCodec to @step(codec=...)"
 _RESTORE_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, ImportError, OSError, re.error)
-WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
 
 
 class _Way(NamedTuple):
@@ -118,6 +117,7 @@ class Codec(Generic[T]):
         is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
         undeclared: the fields of the type that have no declared type themselves.
         is_input: its JSON gets a digest, so the sets in it are written in order.
+        is_step_result: errors advise a `StepCodec`, which only a step can have.
 
     Attributes:
         has_classes: whether the type has a model or a dataclass; known after its first use.
@@ -129,6 +129,8 @@ class Codec(Generic[T]):
         "_compiled",
         "_is_exact",
         "_is_input",
+        "_is_step_result",
+        "_runs_user_code",
         "_undeclared",
         "annotation",
         "has_classes",
@@ -145,6 +147,7 @@ class Codec(Generic[T]):
         is_exact: bool = False,
         undeclared: Collection[str] = (),
         is_input: bool = False,
+        is_step_result: bool = False,
     ) -> None:
         self.annotation, self.what = annotation, what
         self.is_checked, self.has_classes, self.has_optional_keys = annotation is Any, False, False
@@ -152,6 +155,8 @@ class Codec(Generic[T]):
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
         self._compiled: CompiledType | None = None
         self._is_input = is_input
+        self._is_step_result = is_step_result
+        self._runs_user_code = False
 
     def prepare(self) -> CompiledType:
         """Compile the type. That happens with its first use, when all names in it have to exist.
@@ -165,6 +170,7 @@ class Codec(Generic[T]):
             except UnsupportedTypeError as error:
                 raise self._unsupported(str(error)) from None
             self.has_classes, self.has_optional_keys = self._compiled.has_classes, self._compiled.has_optional_keys
+            self._runs_user_code = self._compiled.has_serializers or not self._compiled.is_simple_if_plain
         return self._compiled
 
     def check(self) -> None:
@@ -178,13 +184,9 @@ class Codec(Generic[T]):
         self.is_checked = True
 
     def _unsupported(self, why: str) -> WorkflowDefinitionError:
-        other = _OR_CODEC if self._is_of_step else "because only the result of a step can have a codec="
+        other = OR_CODEC if self._is_step_result else "because only the result of a step can have a codec="
         advice = f"use a dataclass or a pydantic model of plain data, {other}"
         return WorkflowDefinitionError(self.what, f"its type is not supported: {why}; {advice}")
-
-    @property
-    def _is_of_step(self) -> bool:
-        return self.what.startswith("result of step")
 
     def schema(self, *, with_names: bool = True) -> dict[str, Any]:
         """The JSON Schema of the type; without names, as pydantic makes it, and as journals have its digest."""
@@ -259,51 +261,66 @@ class Codec(Generic[T]):
             WorkflowDefinitionError: no value of the type can be stored.
         """
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
-            try:
-                back = value if self.annotation is Any else self.validate(value)
-            except InvalidValueError:
-                if (plain := with_plain_text(value, self.what)) is value:
-                    raise
-                back = self.validate(plain)
-            data = self.write(back)
-            return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
+            return self._dump_exact(value)
+        valid, classes = value if type(value) is _Drained else self._validated(value, None)  # `drain` validates too
+        checked = self._write_and_check(valid, classes)
+        data = self._with_annex(checked, valid, classes)
+        lost = checked.losses + checked.changes
+        if lost and report is not None:
+            report(self.what, lost)
+        if self._is_input and self._may_have_former_order(classes):
+            data = with_former(data, self.dump, value)
+        return Stable((data, checked.back)) if checked.is_stable else (data, checked.back)
 
-        # Validate, unless `drain` has.
-        given = value
-        value, classes = value if type(value) is _Drained else self._validated(value, None)
+    def _dump_exact(self, value: Any) -> tuple[bytes, T]:
+        """As `dump`, for a value that always comes back the same, and so needs no check."""
+        try:
+            back = value if self.annotation is Any else self.validate(value)
+        except InvalidValueError:
+            if (plain := with_plain_text(value, self.what)) is value:
+                raise
+            back = self.validate(plain)
+        data = self.write(back)
+        return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
+
+    def _write_and_check(self, value: Any, classes: set[type]) -> _Checked:
+        """Try each way of writing until one brings the value back. If none does, the usual way's outcome counts."""
         writable = value if classes <= PLAIN else with_plain_times(value, classes, self.what)
-
-        # Write and check, until one way brings the value back. If none does, the usual one counts.
+        ways: tuple[_Way, ...] = (_USUAL,) if self.annotation is Any else _WAYS
+        if bytes in classes:
+            ways += tuple(way._replace(encodes_bytes=True) for way in ways)
         usual: _Checked | InvalidValueError | None = None
-        ways = _WAYS[: 1 if self.annotation is Any else None]
-        for way in (*ways, *(one._replace(encodes_bytes=True) for one in ways)) if bytes in classes else ways:
+        for way in ways:
             try:
                 checked = self._check(value, classes, self.write(writable, way), way)
             except InvalidValueError as error:
                 usual = usual or error
                 continue
-            if not (checked.changes and way is _USUAL and self.prepare().needs_exact):
-                break
+            exact_may_do_better = checked.changes and way is _USUAL and self.prepare().needs_exact
+            if not exact_may_do_better:
+                return checked
             usual = checked
-        else:
-            if not isinstance(usual, _Checked):
-                raise self._with_advice(cast(InvalidValueError, usual))
-            checked = usual
+        if isinstance(usual, _Checked):
+            return usual
+        raise cast(InvalidValueError, usual)
 
-        # Annotate, and report what no note brings back.
-        data, back, notes, losses, changes, is_stable = checked
-        data += annex_for(notes).encode() if notes else b""
+    def _with_annex(self, checked: _Checked, value: Any, classes: set[type]) -> bytes:
+        """What is stored: the JSON, followed by its notes and the mark of its declared secrets."""
+        data = checked.data
+        if checked.notes:
+            data += annex_for(checked.notes).encode()
         secrets = self._compiled.secrets if self._compiled else None
-        if secrets or (not classes <= PLAIN and any(map(schema_with_secrets, classes))):
+        may_have_secrets = secrets or (not classes <= PLAIN and any(map(schema_with_secrets, classes)))
+        if may_have_secrets:
             data = marked(data.decode(), value, secrets).encode()
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
-        if (losses or changes) and report is not None:
-            report(self.what, losses + changes)
-        has_sets = self._is_input and (classes & SETS or (self._compiled and self._compiled.has_sets))
-        if has_sets and not any(map(is_lazy, classes - {range})):  # an iterator cannot be read again
-            data = with_former(data, self.dump, given)
-        return Stable((data, back)) if is_stable else (data, back)
+        return data
+
+    def _may_have_former_order(self, classes: set[type]) -> bool:
+        """Whether a value has sets, and can be written once more as the releases that did not sort them would."""
+        has_sets = classes & SETS or (self._compiled and self._compiled.has_sets)
+        return bool(has_sets) and not any(map(is_lazy, classes - {range}))  # an iterator cannot be read again
 
     def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
         classes = {type(value)} if type(value) in SCALARS else classes_in(value)
@@ -349,67 +366,86 @@ class Codec(Generic[T]):
         """JSON of a valid value, without its annex and without any check."""
         if way.encodes_bytes:
             value = replace_parts(value, lambda cls: cls is bytes, lambda part, path: as_utf8(part), self.what)
+        unknown: list[type] = []
+        fallback = partial(to_data, unknown=unknown)
         try:
             if self._compiled is None or self.annotation is Any:
-                data = to_json(value, fallback=to_data, inf_nan_mode="null")
+                data = to_json(value, fallback=fallback, inf_nan_mode="null")
             else:
                 value = self._in_order(value) if self._compiled.has_sets else value
                 serializer = self._compiled.exact_serializer if way.is_exact else self._compiled.serializer
                 data = serializer.to_json(
-                    value, by_alias=way.by_alias, exclude_unset=way.exclude_unset, fallback=to_data, warnings=False
+                    value, by_alias=way.by_alias, exclude_unset=way.exclude_unset, fallback=fallback, warnings=False
                 )
         except WRITE_ERRORS as error:
-            raise unwritable(self.what, value, error) from None
+            raise unwritable(
+                self.what, value, error, is_step_result=self._is_step_result, met_unknown_class=bool(unknown)
+            ) from None
         if len(data) > limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", limits.VALUE_BYTES)
         return data
 
-    def _with_advice(self, error: InvalidValueError) -> InvalidValueError:
-        path, message = error.problems[0]
-        if self._is_of_step and message.endswith(("declare its type", "has no JSON form")):
-            convert = "; convert it" * message.endswith("form")
-            return InvalidValueError(self.what, ((path, f"{message}{convert}, {_OR_CODEC}"),))
-        return error
-
     def _check(self, value: Any, classes: set[type], data: bytes, way: _Way) -> _Checked:
         """Compare a valid value with what is read from its JSON. `classes` are those before it was validated."""
-        is_plain, compiled = classes <= PLAIN, None if self.annotation is Any else self._compiled
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
             return without_collections(self._check, value, classes, data, way)
         if len(data) > 2 * limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
-        read = from_json if compiled is None else (compiled.exact if way.is_exact else compiled.usual).validate_json
+        back, written = self._read_back(value, data, way)
+        if self._is_equality_enough(value, classes) and is_equal(value, back):
+            is_stable = way is _USUAL and classes <= PLAIN and not self._runs_user_code
+            return _Checked(data, back, {}, [], [], is_stable)
+        if self.annotation is Any and classes <= PLAIN:
+            self._check_undeclared(value, "$", 0)  # validation skips this for plain data, which rarely gets here
+        checked = self._compare(value, back, data, way)
+        if written is not None:
+            checked.notes.update(written.as_notes())
+        if way.is_exact:
+            checked.notes["exact"] = True
+        return checked
+
+    def _read_back(self, value: Any, data: bytes, way: _Way) -> tuple[Any, Provenance | None]:
+        """What `load` will read from a value's JSON before it applies notes, and the provenance that it needs."""
+        compiled = self._compiled
+        if compiled is None or self.annotation is Any:
+            read: Callable[[bytes], Any] = from_json
+        else:
+            read = (compiled.exact if way.is_exact else compiled.usual).validate_json
         written = self._provenance(value, way) if self.has_classes else None
         try:
-            if compiled and written and compiled.members.rivals:
-                if compiled.has_serializers and compiled.is_rearranged(value, data, written):
-                    written = Provenance()
-                back, is_needed = compiled.read(data, written, is_exact=way.is_exact)
-                written = written._replace(is_needed=is_needed)
-            else:
-                back = read(data)
+            if compiled is None or written is None or not compiled.members.rivals:
+                return read(data), written  # no union has to choose between classes
+            if compiled.has_serializers and compiled.is_rearranged(value, data, written):
+                written = Provenance()
+            back, is_needed = compiled.read(data, written, is_exact=way.is_exact)
         except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
             raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
-        is_simple = compiled is not None and compiled.is_simple and classes.isdisjoint(DICTS)
-        is_simple = is_simple or (
-            is_plain and (compiled is None or compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
-        )
-        if is_simple and is_equal(value, back):
-            is_builtin = compiled is None or (compiled.is_simple_if_plain and not compiled.has_serializers)
-            return _Checked(data, back, {}, [], [], is_plain and is_builtin and way is _USUAL)
-        if is_plain and compiled is None:
-            self._check_undeclared(value, "$", 0)
+        return back, written._replace(is_needed=is_needed)
+
+    def _is_equality_enough(self, value: Any, classes: set[type]) -> bool:
+        """Whether a value has nothing that `==` overlooks, such as a time zone or the class of a dict."""
+        compiled = self._compiled
+        if compiled is None or self.annotation is Any:
+            return classes <= PLAIN
+        if compiled.is_simple and classes.isdisjoint(DICTS):
+            return True
+        # Validation may have made other classes of plain data.
+        return classes <= PLAIN and (compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
+
+    def _compare(self, value: Any, back: Any, data: bytes, way: _Way) -> _Checked:
+        """Compare part by part, for the notes and the losses. Rejects a value that would come back as another."""
+        compiled = None if self.annotation is Any else self._compiled
         trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
         notes: Notes = self._restoring(trip.compare, value, back)
         if compiled and (trip.losses or trip.problems):
             compiled.members.reject_guess(self.what, census(value), back)
-        if trip.changes and not trip.problems and self.write(back, way) != data:
-            trip.problems.append((trip.changes[0].path, "changes when it is stored as JSON"))
         if trip.problems:
-            raise InvalidValueError(self.what, (trip.problems[0],))
-        back = self._restoring(restore, back, notes)
-        notes |= written.as_notes() if written else {}
-        return _Checked(data, back, notes | {"exact": True} if way.is_exact else notes, trip.losses, trip.changes)
+            problem = trip.problems[0]
+            advice = f", {OR_CODEC}" if self._is_step_result and problem.lacks_type else ""
+            raise InvalidValueError(self.what, ((problem.path, problem.message + advice),))
+        if trip.changes and self.write(back, way) != data:
+            raise InvalidValueError(self.what, ((trip.changes[0].path, "changes when it is stored as JSON"),))
+        return _Checked(data, self._restoring(restore, back, notes), notes, trip.losses, trip.changes)
 
     def _in_order(self, value: Any) -> Any:
         return with_sorted_sets(value) if self._is_input and self.prepare().has_sets else value
@@ -469,7 +505,7 @@ class Codec(Generic[T]):
                 self._check_undeclared(part, path_to(path, key), depth + 1)
         elif cls is not bytes and not isinstance(value, str | int | date | time):
             problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
-            problem += f", {_OR_CODEC}" if self._is_of_step else ""
+            problem += f", {OR_CODEC}" if self._is_step_result else ""
         if problem is not None:
             raise InvalidValueError(self.what, ((path, problem),))
 
@@ -480,7 +516,7 @@ class OwnCodec(Codec[T]):
     __slots__ = ("_own",)
 
     def __init__(self, own: StepCodec[T], what: str) -> None:
-        super().__init__(Any, what)
+        super().__init__(Any, what, is_step_result=True)
         self._own = own
 
     def load(self, data: bytes | str) -> T:
@@ -492,28 +528,3 @@ class OwnCodec(Codec[T]):
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
         data, back = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
         return data, self._own.load(back)
-
-
-def unwritable(what: str, value: Any, error: Exception) -> Exception:
-    """The error for a value that pydantic could not write."""
-    cause: BaseException | None = error
-    while cause is not None and not isinstance(cause, LimitExceededError):
-        cause = cause.__cause__
-    if cause is not None:
-        return LimitExceededError(what, cause.size, cause.limit_name, cause.limit)
-    why = str(error).splitlines()[0].removeprefix("Error serializing to JSON: ").removeprefix("ValueError: ")
-    problem = find_problem(value) or _find_unknown(value, "$") or ("$", f"has no JSON form: {why}")
-    return InvalidValueError(what, (problem,))
-
-
-def _find_unknown(value: Any, path: str) -> tuple[str, str] | None:
-    """The first part of a value that has no JSON form, as (path, message)."""
-    if kind_of(value) in ("array", "object", "callable") or type(value) in (range, slice):
-        try:
-            to_data(value)
-        except (ValueError, LimitExceededError) as error:
-            return path, str(error)
-    for key, part in parts_of(value):
-        if found := _find_unknown(part, path_to(path, key)):
-            return found
-    return None

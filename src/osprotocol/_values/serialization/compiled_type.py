@@ -17,7 +17,7 @@ from contextlib import suppress
 from datetime import date, datetime
 from functools import cache, cached_property, lru_cache, partial
 from types import SimpleNamespace
-from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_hints
+from typing import Any, Final, Literal, NamedTuple, NotRequired, TypeAlias, cast, get_type_hints
 
 from pydantic_core import (
     CoreConfig,
@@ -71,6 +71,35 @@ _SIMPLE_IF_PLAIN: Final = _SIMPLE - {"default"} | {"any"}
 _RECORDS: Final = ("model", "dataclass", "typed-dict")
 _ALWAYS: Final = (*_RECORDS, "model-fields", "dataclass-args", "model-field", "dataclass-field", "typed-dict-field")
 """The nodes whose inner schemas apply to every value."""
+_CHECKED: Final = [
+    key for key in INNER if key not in ("python_schema", "strict_schema", "serialization", "definitions")
+]
+"""The inner schemas that read stored JSON. Definitions are checked where they are referred to."""
+
+
+class _Position(NamedTuple):
+    """What the nodes around a node mean for it.
+
+    Attributes:
+        is_always: every value of the type has this part.
+        is_lenient: arbitrary types are allowed here, or a validator may convert them.
+    """
+
+    is_always: bool = True
+    is_lenient: bool = False
+
+    def inside(self, node: Node) -> _Position:
+        """The position of the inner schemas of a node that has this one."""
+        kind = str(node.get("type"))
+        cls = node.get("cls")
+        config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
+        may_convert = kind.startswith("function-") and kind != "function-after"
+        allows_any_class = kind != "typed-dict" and bool(config.get("arbitrary_types_allowed"))
+        has_fixed_parts = (
+            kind in (*_ALWAYS, "definitions", "lax-or-strict", "tuple") and "variadic_item_index" not in node
+        )
+        writes_all_parts = has_fixed_parts and node.get("required", True) and _writer_of(node) is None
+        return _Position(self.is_always and writes_all_parts, self.is_lenient or may_convert or allows_any_class)
 
 
 class CompiledType:
@@ -110,7 +139,7 @@ class CompiledType:
         self.json_schema = cache(partial(json_schema, self.schema))
         config = getattr(adapter, "_config", None) or {}
         self._config = cast(CoreConfig, {key: config[key] for key in config.keys() & CoreConfig.__annotations__.keys()})
-        self._check(self.schema, is_always=True, is_lenient=False, seen=set())
+        self._check(self.schema, _Position(), seen=set())
         adapted = self._adapted(self.schema, "usual", None)
         self.has_classes, self._tagged = bool(self._classes), cache(self._compile_tagged)
         if adapted is self.schema and adapter is not None:
@@ -189,40 +218,43 @@ class CompiledType:
 
     # ------------------------------------------------------------ what cannot be stored
 
-    def _check(self, node: Node, *, is_always: bool, is_lenient: bool, seen: set[Any]) -> None:
-        """Reject a class that has no JSON form. Where arbitrary types are allowed, an optional field may have one."""
+    def _check(self, node: Node, position: _Position, seen: set[tuple[str, _Position]]) -> None:
+        """Find the `obstacle` in a schema. `seen` has the references that were followed already."""
         kind = node.get("type")
-        writer = node.get("serialization", {}).get("function")
+        writer = _writer_of(node)
         self.has_optional_keys |= node.get("required") is False
-        if kind == "definition-ref" and (visit := (node["schema_ref"], is_always, is_lenient)) not in seen:
-            seen.add(visit)
-            node = next(one for one in self.schema["definitions"] if one.get("ref") == node["schema_ref"])
-            self._check(node, is_always=is_always, is_lenient=is_lenient, seen=seen)
+        if kind == "definition-ref" and (node["schema_ref"], position) not in seen:
+            seen.add((node["schema_ref"], position))
+            self._check(self._definition(node["schema_ref"]), position, seen)
         elif getattr(writer, "__name__", "").startswith("_serialize_secret"):
-            if is_always:
+            if position.is_always:
                 self.obstacle = "it has a secret, and secrets are not stored"
         elif kind in ("callable", "is-subclass"):
-            if is_always and writer is None:
+            if position.is_always and writer is None:
                 self.obstacle = "a function or class has no JSON form"
         elif kind == "is-instance":
-            if hasattr(node["cls"], "__attrs_attrs__"):
-                _check_attrs(node["cls"])
-            elif _converter(node["cls"]) is None and writer is None and (is_always or not is_lenient):
-                self.obstacle = f"{getattr(node['cls'], '__name__', node['cls'])} has no JSON form"
-                if not is_lenient:
-                    raise UnsupportedTypeError(self.obstacle)
+            self._check_class(node, position)
         else:
-            config = getattr(node.get("cls"), "model_config", None) or getattr(
-                node.get("cls"), "__pydantic_config__", {}
-            )
-            is_function = str(kind).startswith("function-") and kind != "function-after"
-            is_lenient |= is_function or (kind != "typed-dict" and bool(config.get("arbitrary_types_allowed")))
-            is_always &= kind in (*_ALWAYS, "definitions", "lax-or-strict", "tuple") and node.get("required", True)
-            is_always &= writer is None and "variadic_item_index" not in node
-            for key in INNER:
-                if key not in ("python_schema", "strict_schema", "serialization", "definitions"):
-                    for inner in nodes_in(node.get(key)):
-                        self._check(inner, is_always=is_always, is_lenient=is_lenient, seen=seen)
+            inside = position.inside(node)
+            for inner in nodes_in([node.get(key) for key in _CHECKED]):
+                self._check(inner, inside, seen)
+
+    def _definition(self, ref: str) -> Node:
+        return next(node for node in self.schema["definitions"] if node.get("ref") == ref)
+
+    def _check_class(self, node: Node, position: _Position) -> None:
+        """Reject a class that has no JSON form. Where arbitrary types are allowed, an optional field may have one."""
+        cls = node["cls"]
+        if hasattr(cls, "__attrs_attrs__"):
+            _check_attrs(cls)
+            return
+        if _converter(cls) is not None or _writer_of(node) is not None:
+            return
+        obstacle = f"{getattr(cls, '__name__', cls)} has no JSON form"
+        if not position.is_lenient:
+            raise UnsupportedTypeError(obstacle)
+        if position.is_always:
+            self.obstacle = obstacle
 
     # ------------------------------------------------------------------------- adapting
 
@@ -273,35 +305,46 @@ class CompiledType:
 
     def _fields(self, node: Node, purpose: Purpose, owner: Node) -> Node:
         """The fields of a record, each read by every key that it may have."""
-        config, given = owner.get("config", {}), node["fields"]
+        config = owner.get("config", {})
+        given = node["fields"]
         fields = given if isinstance(given, dict) else {field["name"]: field for field in given}
         cls = dict if node["type"] == "typed-dict" else owner.get("cls", dict)
-        choices = {name: paths_for(name, field, config) for name, field in fields.items()}
-        made = dict(fields)
-        for name, field in fields.items():
-            if field.get("serialization_exclude") or field.get("serialization_exclude_if"):
-                self.excluded.add((cls, name))
-            if field.get("init") is False:
-                self.needs_exact.add("init")
-                made[name] = field = {**field, "init": True} if purpose == "exact" else field
-            first, others = choices[name]["exact" if purpose == "exact" else "usual"], choices[name]["all"]
-            if len(others) > 1:
-                taken = {
-                    path[0]
-                    for other, its in choices.items()
-                    if other != name
-                    for path in its["exact" if purpose == "exact" else "usual"]
-                }
-                added = [path for path in others if path not in first]
-                self.needs_exact |= {"names" for path in added if path[0] in taken}
-                made[name] = {**field, "validation_alias": first + [path for path in added if path[0] not in taken]}
+        made = {name: self._field(cls, name, field, purpose) for name, field in fields.items()}
+        for name, paths in self._aliases(fields, config, purpose).items():
+            made[name] = {**made[name], "validation_alias": paths}
         if any(made[name] is not field for name, field in fields.items()):
             node = {**node, "fields": made if isinstance(given, dict) else list(made.values())}
         extra = node.get("extra_behavior") or config.get("extra_fields_behavior")
-        if node.get("computed_fields") and extra in ("forbid", "allow"):
+        if node.get("computed_fields") and extra in ("forbid", "allow"):  # they would be rejected, or become extras
             self.has_own_json = True
             node = {**node, "computed_fields": []}
         return node
+
+    def _field(self, cls: type, name: str, field: Node, purpose: Purpose) -> Node:
+        """Note whether pydantic skips a field when it writes or reads. `exact` reads it all the same."""
+        if field.get("serialization_exclude") or field.get("serialization_exclude_if"):
+            self.excluded.add((cls, name))
+        if field.get("init") is False:
+            self.needs_exact.add("init")
+            if purpose == "exact":
+                return {**field, "init": True}
+        return field
+
+    def _aliases(self, fields: dict[str, Node], config: Node, purpose: Purpose) -> dict[str, list[list[Any]]]:
+        """The paths that read each field with several: its preferred ones, then those that no other field prefers."""
+        paths_by_name = {name: paths_for(name, field, config) for name, field in fields.items()}
+        preferred = "exact" if purpose == "exact" else "usual"
+        aliases = {}
+        for name, paths in paths_by_name.items():
+            if len(paths["all"]) == 1:
+                continue
+            taken = {path[0] for other in fields.keys() - {name} for path in paths_by_name[other][preferred]}
+            further = [path for path in paths["all"] if path not in paths[preferred]]
+            free = [path for path in further if path[0] not in taken]
+            if free != further:
+                self.needs_exact.add("names")
+            aliases[name] = paths[preferred] + free
+        return aliases
 
     def _record(self, node: Node, purpose: Purpose) -> Node:
         config = node.get("config", {})
@@ -333,6 +376,11 @@ def compiled_type(annotation: Any) -> CompiledType:
 @lru_cache(maxsize=1_024, typed=True)
 def _cached(annotation: Any, text: str) -> CompiledType:
     return CompiledType(annotation)
+
+
+def _writer_of(node: Node) -> Any:
+    """The function that serializes a node, if it has one."""
+    return node.get("serialization", {}).get("function")
 
 
 def _ignored_fields(node: Node) -> list[str]:
@@ -455,8 +503,10 @@ def _compiled_attrs(cls: Any) -> CompiledType:
     return CompiledType(cast(Any, TypedDict)(cls.__name__, kinds))
 
 
-def to_data(value: Any) -> Any:
+def to_data(value: Any, unknown: list[type] | None = None) -> Any:
     """JSON data of a value that pydantic does not know.
+
+    A class that we do not know either is added to `unknown`, because pydantic passes on only the text of an error.
 
     Raises:
         ValueError: it has none.
@@ -468,7 +518,7 @@ def to_data(value: Any) -> Any:
         return arrays.to_text(value)
     if hasattr(cls, "__attrs_attrs__"):
         return _compiled_attrs(cls).serializer.to_python(
-            fields_of(value), mode="json", fallback=to_data, warnings=False
+            fields_of(value), mode="json", fallback=partial(to_data, unknown=unknown), warnings=False
         )
     if isinstance(value, Document):
         return value.to_json()
@@ -476,4 +526,6 @@ def to_data(value: Any) -> Any:
         return fields_of(value)
     if cls is deque:
         return list(value)
+    if unknown is not None:
+        unknown.append(cls)
     raise ValueError(f"a {cls.__name__} value has no JSON form")

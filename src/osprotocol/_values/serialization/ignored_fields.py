@@ -13,7 +13,7 @@ from pydantic_core import from_json, to_json
 from osprotocol._values.annex import annex_for, without_annex
 from osprotocol._values.inspection.kinds import parts_of
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.members import Members
+from osprotocol._values.serialization.members import Field, Members
 from osprotocol._values.serialization.provenance import Provenance, name_of, provenance_of
 from osprotocol.errors import OSProtocolError
 
@@ -55,34 +55,73 @@ def renamed_fields(
     codec: Codec[Any], data: str | bytes, value: Any, written: Provenance, *, is_received: bool
 ) -> Iterator[Rename]:
     """What looks like a rename in a `value` that was loaded from `data`. The keys of received JSON prove nothing."""
-    compiled, tree, annex = codec.prepare(), from_json(data), annex_for(written.as_notes())
+    compiled = codec.prepare()
+    tree = from_json(data)
+    annex = annex_for(written.as_notes())
     with suppress(OSProtocolError):
         if not compiled.has_iterables and from_json(codec.write(value)) == tree:
             return
-    members, before, seen = compiled.members, written.keys_by_class, set[Any]()
-    of_removed = [key for name, keys in before.items() if name not in members.keys_by_class for key in keys]
-    for path, record, stored in _records(members, value, tree, "$"):
-        cls, keys = type(record), tuple(stored)
-        if (
-            cls not in members.fields_by_class
-            or (form := (cls, keys, tuple(one is None for one in stored.values()))) in seen
-        ):
+    members = compiled.members
+    for path, record, stored in _distinct_records(members, value, tree):
+        old = _old_class(members, name_of(type(record)), stored, written, is_received=is_received)
+        rename = _possible_rename(path, record, members.fields_by_class[type(record)], stored, old)
+        if not rename.keys_by_defaulted:
             continue
-        seen.add(form)
-        name, fields = name_of(cls), members.fields_by_class[cls]
-        known = before.get(name, (is_received and of_removed) or None)
-        is_proven = bool(written.checksum) and (known is not None or not is_received)
-        old, extras = set(keys if known is None else known), getattr(record, "__pydantic_extra__", None) or ()
-        lost = sorted(old.intersection(keys).difference(*(one.keys for one in fields.values())))
-        lost = [key for key in lost if is_proven or not hasattr(record, key)]  # it may be computed, or an extra
-        defaulted = {
-            field: one.keys
-            for field, one in fields.items()
-            if one.schema["type"] == "default" and old.union(keys).isdisjoint(one.keys)
-        }
-        valued = (key for key in lost if stored[key] is not None)
-        if defaulted and any(key in extras or not _is_read(codec, tree, stored, key, annex) for key in valued):
-            yield Rename(path, name, lost, defaulted, is_proven)
+        extras = getattr(record, "__pydantic_extra__", None) or ()
+        with_values = (key for key in rename.lost if stored[key] is not None)
+        if any(key in extras or not _is_read(codec, tree, stored, key, annex) for key in with_values):
+            yield rename
+
+
+class _OldClass(NamedTuple):
+    """The keys that the class of a record had when it was stored, and whether they are more than a guess."""
+
+    keys: set[str]
+    is_proven: bool
+
+
+def _old_class(
+    members: Members, name: str, stored: dict[str, Any], written: Provenance, *, is_received: bool
+) -> _OldClass:
+    has_type = bool(written.checksum)
+    if name in written.keys_by_class:
+        return _OldClass(set(written.keys_by_class[name]), is_proven=has_type)
+    if not is_received:
+        return _OldClass(set(stored), is_proven=has_type)
+    # The class may have been renamed too.
+    removed = written.keys_by_class.keys() - members.keys_by_class.keys()
+    if keys := {key for old_name in removed for key in written.keys_by_class[old_name]}:
+        return _OldClass(keys, is_proven=has_type)
+    return _OldClass(set(stored), is_proven=False)
+
+
+def _possible_rename(
+    path: str, record: Any, fields: dict[str, Field], stored: dict[str, Any], old: _OldClass
+) -> Rename:
+    """The stored keys that no field reads, and the new fields that have defaults. There may be none of either."""
+    read = {key for field in fields.values() for key in field.keys}
+    lost = sorted(old.keys.intersection(stored) - read)
+    if not old.is_proven:
+        lost = [key for key in lost if not hasattr(record, key)]  # it may be computed, or an extra
+    known = old.keys.union(stored)
+    defaulted = {
+        name: field.keys
+        for name, field in fields.items()
+        if field.schema["type"] == "default" and known.isdisjoint(field.keys)
+    }
+    return Rename(path, name_of(type(record)), lost, defaulted, old.is_proven)
+
+
+def _distinct_records(members: Members, value: Any, tree: Any) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+    """The models and dataclasses in a value; only the first of those with the same class, keys and nulls."""
+    seen = set()
+    for path, record, stored in _records(members, value, tree, "$"):
+        if type(record) not in members.fields_by_class:
+            continue
+        shape = type(record), tuple(stored), tuple(part is None for part in stored.values())
+        if shape not in seen:
+            seen.add(shape)
+            yield path, record, stored
 
 
 def renamed_keys(codec: Codec[Any], data: str | bytes, value: Any) -> Iterator[Rename]:

@@ -45,19 +45,23 @@ class Members:
 
     def __init__(self, schema: Node) -> None:
         nodes = list(_all_nodes(schema))
-        self._schema, self._by_ref = schema, {one["ref"]: one for one in nodes if "ref" in one}
-        self.fields_by_class = {one["cls"]: _fields(one) for one in nodes if _name(one)}
-        self.keys_by_class: dict[str, list[str]] = {}
-        for cls, fields in self.fields_by_class.items():
-            self.keys_by_class.setdefault(name_of(cls), []).extend(key for one in fields.values() for key in one.keys)
-        self.typed_dicts = [set(one["fields"]) for one in nodes if one.get("type") == "typed-dict"]
-        self.irregular = sorted({_name(one) for one in nodes if _name(one) and _is_irregular(one)})
-        unions = [group for one in nodes if one.get("type") == "union" for group in self._alternatives([one], set())]
-        contested = (group for group in unions if sum(map(_is_object, group)) > 1)
-        self.rivals = sorted({_name(one) for group in contested for one in group} - {""})
-        pairs = (pair for group in unions for pair in permutations(filter(_class, group), 2))
-        self.lookalikes = [tuple(map(_class, pair)) for pair in pairs if len({*map(_name, pair)} - {""}) <= 1]
+        records = list(filter(_name, nodes))
+        self._schema = schema
+        self._by_ref = {node["ref"]: node for node in nodes if "ref" in node}
+        self.fields_by_class = {record["cls"]: _fields(record) for record in records}
+        self.keys_by_class = _keys_by_class(self.fields_by_class)
+        self.typed_dicts = [set(node["fields"]) for node in nodes if node.get("type") == "typed-dict"]
+        self.irregular = sorted({_name(record) for record in records if _is_irregular(record)})
+        unions = list(self._unions_in(nodes))
+        self.rivals = _rivals(unions)
+        self.lookalikes = list(_lookalikes(unions))
         self.checksum = f"{crc32(to_json([sorted(self.keys_by_class.items()), self.rivals])):x}"
+
+    def _unions_in(self, nodes: list[Node]) -> Iterator[list[Node]]:
+        """Each group of schemas that compete for the same part of a value."""
+        for node in nodes:
+            if node.get("type") == "union":
+                yield from self._alternatives([node], set())
 
     def _choices(self, nodes: Iterable[Node], with_roots: bool = False) -> Iterator[Node]:
         """The schemas behind unions, references, defaults and validators."""
@@ -90,26 +94,40 @@ class Members:
         return sorted(set(self._tag([(data, [self._schema])], written.layout, written)))
 
     def _tag(self, places: list[_Place], layout: Mapping[str, Any], written: Provenance) -> Iterator[str]:
-        labels, order = list(layout), layout.get(ORDER, [0] * len(places))
+        """Tag a column of places, and then the columns of their parts."""
+        labels = list(layout)
+        order = layout.get(ORDER, [0] * len(places))
         if not layout or len(order) != len(places):
             return  # a serializer of the user's has written something else
         below = defaultdict[tuple[str, str], list[_Place]](list)
-        for (data, nodes), at in zip(places, order, strict=True):
-            label, choices = labels[at], list(self._choices(nodes))
+        for (data, nodes), position in zip(places, order, strict=True):
+            label = labels[position]
+            choices = list(self._choices(nodes))
             if label == ITEMS and isinstance(data, dict | list):
-                parts = data.items() if isinstance(data, dict) else enumerate(data)
-                below[label, ""] += [(part, self._part(choices, {}, key)[1]) for key, part in parts]
+                below[label, ""] += self._items(choices, data)
             elif label not in (ITEMS, ORDER) and isinstance(data, dict):
-                names, own = list(map(_name, choices)), (label, *written.bases_by_class.get(label, ()))
-                if name := next(filter(names.__contains__, own), None):
-                    data[TAG], choices = name, [one for one in choices if _name(one) == name]
-                elif label != KEYS and any(names) and not self._has_literal_tag(choices, data):
-                    is_among_rivals = any(one in self.rivals for one in names) and sum(map(bool, names)) > 1
-                    yield from (one for one in own if is_among_rivals or one in written.rivals)
+                if readers := _readers_of(label, choices, written):
+                    data[TAG] = _name(readers[0])
+                else:
+                    yield from self._guessed(label, choices, data, written)
                 for key in layout[label]:
-                    below[label, key].append(self._part(choices, data, key))
+                    below[label, key].append(self._part(readers or choices, data, key))
         for (label, key), inner in below.items():
             yield from self._tag(inner, layout[label] if label == ITEMS else layout[label][key], written)
+
+    def _guessed(self, label: str, choices: list[Node], data: dict[str, Any], written: Provenance) -> list[str]:
+        """For an object whose class is not among the choices: that class and its bases, if a union would guess."""
+        declared = list(filter(None, map(_name, choices)))
+        if label == KEYS or not declared:
+            return []  # no class wrote it, or none reads it
+        if self._has_literal_tag(choices, data):
+            return []
+        is_among_rivals = len(declared) > 1 and any(name in self.rivals for name in declared)
+        return [name for name in written.lineage_of(label) if is_among_rivals or name in written.rivals]
+
+    def _items(self, choices: list[Node], data: dict[str, Any] | list[Any]) -> list[_Place]:
+        parts = data.items() if isinstance(data, dict) else enumerate(data)
+        return [(part, self._part(choices, {}, key)[1]) for key, part in parts]
 
     def _part(self, choices: list[Node], data: dict[str, Any], key: Any) -> _Place:
         keys, nodes = [key], list[Node]()
@@ -157,6 +175,34 @@ def with_tags(part: Any) -> Any:
     return wrapped(
         node, lambda own: core_schema.no_info_before_validator_function(untagged, core_schema.json_schema(own))
     )
+
+
+def _readers_of(label: str, choices: list[Node], written: Provenance) -> list[Node]:
+    """The choices for the class that was written, or else for the nearest of its bases."""
+    for name in filter(None, written.lineage_of(label)):
+        if readers := [choice for choice in choices if _name(choice) == name]:
+            return readers
+    return []
+
+
+def _keys_by_class(fields_by_class: Mapping[type, dict[str, Field]]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for cls, fields in fields_by_class.items():
+        found.setdefault(name_of(cls), []).extend(key for field in fields.values() for key in field.keys)
+    return found
+
+
+def _rivals(unions: list[list[Node]]) -> list[str]:
+    contested = [members for members in unions if sum(map(_is_object, members)) > 1]
+    return sorted({_name(member) for members in contested for member in members} - {""})
+
+
+def _lookalikes(unions: list[list[Node]]) -> Iterator[tuple[Any, Any]]:
+    for members in unions:
+        for first, second in permutations(filter(_class, members), 2):
+            tags = {_name(first), _name(second)} - {""}
+            if len(tags) < 2:
+                yield _class(first), _class(second)
 
 
 def _is_object(node: Node) -> bool:

@@ -54,6 +54,10 @@ class Provenance(NamedTuple):
     bases_by_class: Mapping[str, Sequence[str]] = {}
     count_by_class: Mapping[str, int] = {}
 
+    def lineage_of(self, name: str) -> tuple[str, ...]:
+        """The name of a class, and then those of its bases."""
+        return name, *self.bases_by_class.get(name, ())
+
     def as_notes(self) -> Notes:
         """The notes that store it; empty for a value without records."""
         has_classes = self.layout or self.count_by_class
@@ -118,29 +122,54 @@ def _contains_itself(value: Any) -> bool:
 
 
 def _layout(values: list[Any], above: frozenset[int]) -> Layout:
+    """The layout of a column. `above` has the addresses of what holds its values."""
     classes = set(map(type, values)) - SCALARS
     if any(map(issubclass, classes, repeat(RootModel))):
-        return _layout([one.root if isinstance(one, RootModel) else one for one in values], above)
-    label_by_class, layout = dict(zip(classes, map(_label, classes), strict=True)), Layout()
-    if not any(label_by_class.values()):
-        return layout
+        return _layout([value.root if isinstance(value, RootModel) else value for value in values], above)
+    label_by_class = dict(zip(classes, map(_label, classes), strict=True))
+    distinct = set(label_by_class.values())
+    if not any(distinct):
+        return {}
     labels = list(map(label_by_class.get, map(type, values), repeat("")))
-    for label in sorted(set(label_by_class.values()) - {""}):
+    layout: Layout = {}
+    for label in sorted(distinct - {""}):
         group = list(compress(values, map(label.__eq__, labels)))
-        ids, own = frozenset(map(address, filter(None, group) if label == ITEMS else group)), set(map(type, group))
-        if not above.isdisjoint(ids) and any(_contains_itself(one) for one in group if address(one) in above):
-            layout |= {} if label == ITEMS else {label: {}}
-            continue  # the cycle is in a field that is not written
         if label != ITEMS:
-            layout[label] = {}
-            for name in sorted(set(flat(filter(None, map(declared_fields, own))))):
-                column = list(map(getattr, group, repeat(name), repeat(None)))
-                if not SCALARS.issuperset(map(type, column)) and (inner := _layout(column, above | ids)):
-                    layout[label][name] = inner
-            continue
-        mappings = {cls for cls in own if kind_of_class(cls) == "mapping"}
-        if inner := _layout(flat([one.values() if type(one) in mappings else one for one in group]), above | ids):
+            layout[label] = _layout_of_fields(group, above)
+        elif inner := _layout_of_items(group, above):
             layout[ITEMS] = inner
-    if layout and len(set(label_by_class.values())) > 1:
-        layout[ORDER] = list(map({label: at for at, label in enumerate(layout)}.get, labels, repeat(-1)))
+    if layout and len(distinct) > 1:
+        position_by_label = {label: position for position, label in enumerate(layout)}
+        layout[ORDER] = list(map(position_by_label.get, labels, repeat(-1)))
     return layout
+
+
+def _layout_of_fields(records: list[Any], above: frozenset[int]) -> Layout:
+    """By name, the layouts of the fields that hold further records."""
+    addresses = frozenset(map(address, records))
+    if _has_cycle(records, above & addresses):
+        return {}
+    classes = set(map(type, records))
+    layout: Layout = {}
+    for name in sorted(set(flat(filter(None, map(declared_fields, classes))))):
+        column = list(map(getattr, records, repeat(name), repeat(None)))
+        if SCALARS.issuperset(map(type, column)):
+            continue
+        if inner := _layout(column, above | addresses):
+            layout[name] = inner
+    return layout
+
+
+def _layout_of_items(containers: list[Any], above: frozenset[int]) -> Layout:
+    """The layout of the items of all these containers, as one column."""
+    addresses = frozenset(map(address, filter(None, containers)))
+    if _has_cycle(containers, above & addresses):
+        return {}
+    mappings = {cls for cls in set(map(type, containers)) if kind_of_class(cls) == "mapping"}
+    items = flat([container.values() if type(container) in mappings else container for container in containers])
+    return _layout(items, above | addresses)
+
+
+def _has_cycle(values: list[Any], met_before: frozenset[int]) -> bool:
+    """Whether one of the values contains itself. It can do so only in a field that is not written."""
+    return bool(met_before) and any(_contains_itself(value) for value in values if address(value) in met_before)

@@ -41,6 +41,18 @@ class Loss(NamedTuple):
     is_excluded: bool = False
 
 
+class Problem(NamedTuple):
+    """Why a part of a value cannot be stored.
+
+    Attributes:
+        lacks_type: it would come back as another class, because its own is not declared.
+    """
+
+    path: str
+    message: str
+    lacks_type: bool = False
+
+
 class RoundTrip:
     """One comparison.
 
@@ -51,13 +63,13 @@ class RoundTrip:
     Attributes:
         losses: what is lost.
         changes: what comes back unequal, as the same class. It is a loss if its JSON stays the same, else a problem.
-        problems: why the value cannot be stored, as (path, message).
+        problems: why the value cannot be stored.
     """
 
     def __init__(self, excluded: Collection[tuple[type, str]] = (), undeclared: Collection[tuple[str, ...]] = ()):
         self.losses: list[Loss] = []
         self.changes: list[Loss] = []
-        self.problems: list[tuple[str, str]] = []
+        self.problems: list[Problem] = []
         self._excluded, self._undeclared = excluded, undeclared
         self._path: list[Any] = []
         self._owners: list[type | None] = []
@@ -109,6 +121,7 @@ class RoundTrip:
         self.compare(value, back)
 
     def _notes(self, value: Any, back: Any) -> Notes:
+        """The notes on a value itself, without its parts: its details, and its class if JSON loses that."""
         cls, read = type(value), type(back)
         notes = details_of(value)
         if cls is read and notes == details_of(back):
@@ -117,15 +130,28 @@ class RoundTrip:
             return notes | scalars.notes_on(value)
         if cls is read or (cls is int and not self._is_key):
             return notes
-        if read is str and arrays.name_of(cls) is not None:
-            return {"array": True}
-        if read is str and cls is bytes and (written := as_utf8(value)) == back.encode():
-            return {"as": "bytes"} | ({} if written is value else {"binary": True})
-        if read is str and cls is not bool and issubclass(cls, (date, time, int) if self._is_key else (date, time)):
-            cls = next(base for base in cls.__mro__ if class_note(base, str))
-        if cls is tuple and any(tuple(self._path[: len(path)]) == path for path in self._undeclared):
+        if read is str:
+            return notes | self._class_of_text(value, back)
+        if cls is tuple and self._is_in_undeclared_part():
             return notes
         return notes | class_note(cls, read)
+
+    def _class_of_text(self, value: Any, text: str) -> Notes:
+        """The notes that turn a string back into the value that it was written for."""
+        cls = type(value)
+        if arrays.name_of(cls) is not None:
+            return {"array": True}
+        if cls is bytes:
+            written = as_utf8(value)
+            if written == text.encode():
+                return {"as": "bytes"} if written is value else {"as": "bytes", "binary": True}
+        restorable_bases = (date, time, int) if self._is_key else (date, time)
+        if cls is not bool and issubclass(cls, restorable_bases):
+            cls = next(base for base in cls.__mro__ if class_note(base, str))
+        return class_note(cls, str)
+
+    def _is_in_undeclared_part(self) -> bool:
+        return any(tuple(self._path[: len(path)]) == path for path in self._undeclared)
 
     def _may_differ(self, value: Any, back: Any) -> bool:
         """Whether a value that comes back as another class can be stored, so that its parts are to be compared."""
@@ -135,14 +161,15 @@ class RoundTrip:
         is_alike = any(isinstance(value, base) and isinstance(back, base) for base in (list | tuple, dict))
         if not is_alike and not is_equal(value, back):
             message = f"{cls.__name__} would come back as {read.__name__}; declare its type"
-            self.problems.append(self._problem_in(value) or (self._here, message))
+            self.problems.append(self._problem_in(value) or Problem(self._here, message, lacks_type=True))
             return False
         if cls not in SCALARS:
             self._lose(f"is a {cls.__name__}, but comes back as a {read.__name__}; declare its type")
         return is_alike
 
-    def _problem_in(self, value: Any) -> tuple[str, str] | None:
-        return find_problem(value, self._here) if self._is_stored else None
+    def _problem_in(self, value: Any) -> Problem | None:
+        found = find_problem(value, self._here) if self._is_stored else None
+        return None if found is None else Problem(*found)
 
     def _leaf(self, value: Any, back: Any) -> None:
         cls: Any = type(value)

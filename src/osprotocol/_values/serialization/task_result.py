@@ -16,7 +16,7 @@ class TaskResult(Codec[Any]):
     __slots__ = ("_is_wanted",)
 
     def __init__(self, annotation: Any, what: str, *, is_kept: bool) -> None:
-        super().__init__(annotation, what)
+        super().__init__(annotation, what, is_step_result=True)
         self._is_wanted = is_kept if annotation is Any else annotation not in (None, type(None))
 
     def drain(self, value: Any) -> Any:

@@ -7,7 +7,7 @@ The check assumes a receiver that declares the sender's classes. It may declare 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import is_dataclass
 from datetime import datetime, time, timedelta
 from typing import Any, Literal, TypeAlias
@@ -25,7 +25,6 @@ from osprotocol._values.inspection.traversal import PLAIN, classes_in
 from osprotocol._values.iterators import Allowance, is_lazy
 from osprotocol._values.problems import find_problem, is_utf8
 from osprotocol._values.serialization import binary
-from osprotocol._values.serialization.codec import WRITE_ERRORS, unwritable
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
@@ -34,6 +33,7 @@ from osprotocol._values.serialization.provenance import Provenance, census, decl
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
+from osprotocol._values.serialization.write_errors import WRITE_ERRORS, unwritable
 from osprotocol.documents import File, Link
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
@@ -54,36 +54,48 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
     """
     value, annex = value if isinstance(value, Annexed) else (value, "")
-    limit_name, by_name = (
-        "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES",
-        role == "message",
-    )
+    limit_name = "VALUE_BYTES" if role in ("message", "answer", "reply") else "PAYLOAD_BYTES"
     classes = classes_in(value)
     if any(map(is_lazy, classes)):
         value = _without_iterators(value, what, Allowance(what, limit_name))
         classes = classes_in(value)
-    writable, is_restored = (
-        with_plain_times(value, classes, what),
-        role not in ("shown", "reply") and not classes <= PLAIN,
-    )
-    if (problem := find_problem(writable, any_bytes=is_restored)) is not None:
+    is_plain = classes <= PLAIN
+    is_restored = not is_plain and role not in ("shown", "reply")
+    writable = with_plain_times(value, classes, what)
+    data, ordered = _write(writable, classes, what, role, is_restored=is_restored)
+    if is_restored:
+        notes = _checked_notes(value, writable, classes, what, role)
+        annex = annex_for(notes | _provenance(ordered, classes).as_notes())
+    size = len(data) + len(annex)
+    limit = getattr(limits, limit_name)
+    if size > limit:
+        raise LimitExceededError(what, size, limit_name, limit)
+    text = data.decode() + annex
+    needs_mark = role != "reply" and not is_plain and any(map(schema_with_secrets, classes))  # viewers see no reply
+    return marked(text, value) if needs_mark else text
+
+
+def _write(value: Any, classes: set[type], what: str, role: Role, *, is_restored: bool) -> tuple[bytes, Any]:
+    """The JSON of a value, and the value with its sets in the order of that JSON."""
+    if problem := find_problem(value, any_bytes=is_restored):
         raise InvalidValueError(what, (problem,))
     try:
-        ordered = with_sorted_sets(writable) if classes & SETS else writable
-        data = to_json(_data(ordered, by_name) if is_restored else ordered, fallback=to_data)
+        ordered = with_sorted_sets(value) if classes & SETS else value
+        data = _data(ordered, by_name=role == "message") if is_restored else ordered
+        return to_json(data, fallback=to_data), ordered
     except WRITE_ERRORS as error:
-        raise unwritable(what, writable, error) from None
-    if is_restored:
-        reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
-        exact = {"exact": True} if "init" in reasons or (by_name and reasons) else {}
-        own: _Own = {}
-        warn_of_losses(what, list(_losses(value, writable, role, bool(exact), own)))
-        annex = annex_for(_notes(writable, own) | exact | _provenance(ordered, classes).as_notes())
-    if (size := len(data) + len(annex)) > (limit := getattr(limits, limit_name)):
-        raise LimitExceededError(what, size, limit_name, limit)
-    if role != "reply" and not classes <= PLAIN and any(map(schema_with_secrets, classes)):  # viewers see no reply
-        return marked(data.decode() + annex, value)
-    return data.decode() + annex
+        raise unwritable(what, value, error) from None
+
+
+def _checked_notes(value: Any, writable: Any, classes: set[type], what: str, role: Role) -> Notes:
+    """The notes that restore a value. Warns of what they do not bring back."""
+    reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
+    # Only a message is written by name, so only there can a name be mistaken for an alias.
+    is_exact = bool(reasons) if role == "message" else "init" in reasons
+    own: _Own = {}
+    warn_of_losses(what, list(_losses(value, writable, role, is_exact, own)))
+    notes = _notes(writable, own)
+    return notes | {"exact": True} if is_exact else notes
 
 
 def _provenance(value: Any, classes: set[type]) -> Provenance:
@@ -151,8 +163,9 @@ def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) ->
     if trip is not None:
         yield from trip.losses
         yield from () if role == "editable" else trip.changes  # the code gets untouched fields as it gave them
-        for path, problem in () if is_open else trip.problems[:1]:
-            yield Loss(path, f"{cls.__name__}{_INDEX.sub('[]', path[1:])}: {problem}")
+        if trip.problems and not is_open:
+            problem = trip.problems[0]
+            yield Loss(problem.path, f"{cls.__name__}{_INDEX.sub('[]', problem.path[1:])}: {problem.message}")
     if trip is None or is_open:
         for (key, part), (_, written) in zip(parts_of(value), parts_of(writable), strict=True):
             yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact, own)
@@ -161,24 +174,19 @@ def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) ->
 
 def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) -> RoundTrip | None:
     """None if its class does not read it. A receiver that declares that class rejects it, so nothing is silent."""
-    cls: Any = type(value)
-    if isinstance(value, datetime) and scalars.name_of(cls) is None:
-        cls = datetime  # no receiver can declare a subclass
-    elif not (kind_of(value) in ("record", "array") or isinstance(value, time | timedelta) or scalars.name_of(cls)):
+    cls = _class_of_receiver(value)
+    if cls is None:
         return None
     try:
-        compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
-        if compiled.members.rivals:
-            back, is_tagged = compiled.read(data, written := Provenance(layout_of(writable)), is_exact=is_exact)
-            may_swap = is_tagged and compiled.has_serializers and compiled.is_rearranged(writable, data, written)
-        else:
-            back, may_swap = (compiled.exact if is_exact else compiled.usual).validate_json(data), False
+        compiled = compiled_type(cls)
+        back, may_swap = _read_back(compiled, writable, role, is_exact)
         back = restore(back, _notes(writable, own))
         if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
             back = replace_parts(back, lambda cls: cls is dict, _as_document, role)
         trip = RoundTrip(compiled.excluded)
         trip.compare_restored(value, back)
-        if (trip.problems or trip.losses) and role in ("message", "answer") and kind_of(value) == "record":
+        may_have_own_notes = role in ("message", "answer") and kind_of(value) == "record"
+        if may_have_own_notes and (trip.problems or trip.losses):
             trip = RoundTrip(compiled.excluded)
             own[id(writable)] = trip.compare(value, back) or own.get(id(writable), {})
     except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
@@ -189,6 +197,27 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own
     return trip
 
 
+def _class_of_receiver(value: Any) -> type | None:
+    """The class that a receiver would declare for a value; None for containers, and for what needs no check."""
+    cls = type(value)
+    if scalars.name_of(cls) is not None:
+        return cls
+    if isinstance(value, datetime):
+        return datetime  # no receiver can declare a subclass
+    may_change = kind_of(value) in ("record", "array") or isinstance(value, time | timedelta)
+    return cls if may_change else None
+
+
+def _read_back(compiled: CompiledType, value: Any, role: Role, is_exact: bool) -> tuple[Any, bool]:
+    """What a type reads from the JSON of a value, and whether a serializer may have swapped a union's classes."""
+    data = to_json(_data(value, by_name=role == "message"), fallback=to_data)
+    if not compiled.members.rivals:
+        return (compiled.exact if is_exact else compiled.usual).validate_json(data), False
+    written = Provenance(layout_of(value))
+    back, is_tagged = compiled.read(data, written, is_exact=is_exact)
+    return back, is_tagged and compiled.has_serializers and compiled.is_rearranged(value, data, written)
+
+
 def _as_document(part: dict[str, Any], path: str) -> Any:
     """An approval returns files and links even where the type does not declare them."""
     return File.validate(part) if attachment_of(part) else link_of(part) or part
@@ -196,8 +225,7 @@ def _as_document(part: dict[str, Any], path: str) -> Any:
 
 def _notes(value: Any, own: _Own) -> Notes:
     """The notes that hold whatever type reads the value: none of them overrides a declared class."""
-    kind = kind_of(value)
-    if kind == "array":
+    if kind_of(value) == "array":
         return {"array": True}
     notes: Notes = {"binary": True} if isinstance(value, bytes) and not is_utf8(value) else details_of(value)
     if scalars.name_of(type(value)) == "Timestamp" and value.nanosecond:
@@ -207,12 +235,28 @@ def _notes(value: Any, own: _Own) -> Notes:
     if own.get(id(value)):
         notes["own"] = {type(value).__name__: own[id(value)]}
     parts = dict(parts_of(value))
-    found = {key: inner for key, part in parts.items() if type(part) not in SCALARS and (inner := _notes(part, own))}
-    if kind == "set":
-        inside: Notes = {"members": {label_of(parts[key]): inner for key, inner in found.items()}}
-    elif all(type(key) is str for key in parts):
-        inside = {"fields": found}
-    else:
-        keys = [_notes(key, own) or 0 for key in parts] if kind == "mapping" else []
-        inside = {"items": found and [found.get(key, 0) for key in parts], "keys": any(keys) and keys}
-    return notes | {name: inner for name, inner in inside.items() if inner}
+    return notes | _notes_on_parts(value, parts, own) | _notes_on_keys(value, parts, own)
+
+
+def _notes_on_parts(value: Any, parts: dict[Any, Any], own: _Own) -> Notes:
+    """The notes on what a value holds: by label in a set, by name where all keys are text, else by position."""
+    found = {}
+    for key, part in parts.items():
+        if type(part) in SCALARS:
+            continue
+        if inner := _notes(part, own):
+            found[key] = inner
+    if not found:
+        return {}
+    if kind_of(value) == "set":
+        return {"members": {label_of(parts[key]): inner for key, inner in found.items()}}
+    if all(type(key) is str for key in parts):
+        return {"fields": found}
+    return {"items": [found.get(key, 0) for key in parts]}
+
+
+def _notes_on_keys(value: Any, keys: Collection[Any], own: _Own) -> Notes:
+    if kind_of(value) != "mapping" or all(type(key) is str for key in keys):
+        return {}
+    found = [_notes(key, own) or 0 for key in keys]
+    return {"keys": found} if any(found) else {}
