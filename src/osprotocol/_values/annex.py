@@ -11,7 +11,7 @@ import json
 import re
 import zlib
 from functools import lru_cache
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, AnyStr, Final, NamedTuple, TypeAlias
 
 from pydantic_core import from_json, to_json
 
@@ -20,6 +20,8 @@ from osprotocol.errors import InvalidValueError
 
 Notes: TypeAlias = dict[str, Any]
 
+ANNEX_CHARACTERS: Final = " \t"
+"""What an annex consists of, for SQL that separates it from the JSON."""
 _LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
 """What a text with an annex ends with."""
 PROVENANCE: Final = "of"
@@ -62,6 +64,11 @@ def has_annex(text: str | bytes) -> bool:
     return text[-1:] in _LAST
 
 
+def contains_annex(text: str) -> bool:
+    """Whether any value in a stored record or list has an annex."""
+    return "\t" in text
+
+
 def annex_of(text: str | bytes | None) -> str:
     """The annex at the end of a JSON text; empty if it has none."""
     if text is None or text[-1:] not in _LAST:
@@ -71,7 +78,7 @@ def annex_of(text: str | bytes | None) -> str:
     return found if found.startswith(_MARK) else ""
 
 
-def without_annex(data: bytes) -> bytes:
+def without_annex(data: AnyStr) -> AnyStr:
     """The JSON alone."""
     return data.rstrip()
 

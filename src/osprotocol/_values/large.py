@@ -22,6 +22,8 @@ LARGE_BYTES: Final = 65_536
 """Longer JSON is stored once, however many records refer to it."""
 WHOLE_BYTES: Final = 1_048_576
 """Up to this size, runs, steps, events and requests show programs a large value in full; above it, a preview."""
+HAS_LARGE_VALUE_SQL: Final = "substr(value, 1, 1) = ' '"
+"""`has_large_value` as a condition on the column ``value``."""
 _PREVIEW_BYTES = 512
 _PLACEHOLDER_PREFIX = ' {"digest":"'
 _PLACEHOLDER = re.compile(r' \{"digest":"([0-9a-f]{64})","size":([0-9]+),"preview":')

@@ -11,6 +11,7 @@ from pydantic_core import from_json
 
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
+from osprotocol._values.annex import ANNEX_CHARACTERS
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
 from osprotocol._values.redaction import MASK, hide, mark_of, redact
@@ -20,7 +21,7 @@ from osprotocol.workflow import Workflow, known_workflows
 SECRETS_OF = "secrets of "
 """With a workflow's name, the setting in which workers store `secret_schema` for inputs that have no mark."""
 _READ_CHARACTERS = 2_000
-_START_AND_ANNEX = _READ_CHARACTERS, " \t"
+_START_AND_ANNEX = _READ_CHARACTERS, ANNEX_CHARACTERS
 _EXCERPT_CHARACTERS, _VALUE_CHARACTERS = 120, 48
 _PUNCTUATION = "\"'#,:{}"
 """Ignored around a searched word, so that ``#4711`` and pasted JSON find their run."""

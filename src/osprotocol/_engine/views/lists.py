@@ -24,6 +24,7 @@ from osprotocol._store.directory import eligibility_of, may_answer, needs_of
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS, IN_PAST_CHAPTER, IS_RETRYING, Dialect, scalar
 from osprotocol._values.json import encode
+from osprotocol._values.large import HAS_LARGE_VALUE_SQL
 from osprotocol.engine import Filter, RequestFilter, page_size
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
 from osprotocol.protocol.events import Page
@@ -80,7 +81,7 @@ class RunPage:
         if self._is_searching:
             self._needs_no_slices = filter.parent_id is not None
             # Large inputs are stored apart. A subquery of one value cannot become a join that reads all events.
-            may_match = f"substr(value, 1, 1) = ' ' OR {dialect.in_value}"
+            may_match = f"{HAS_LARGE_VALUE_SQL} OR {dialect.in_value}"
             self._where.append(f"(SELECT {may_match} FROM journal WHERE run = r.key AND number = 1)")  # noqa: S608
             self._values.append(dialect.pattern_of(self._arguments.fragment))
             if filter.started_after is not None and not self._oldest_first:

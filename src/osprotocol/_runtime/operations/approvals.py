@@ -29,7 +29,7 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.changes import conversions_between, summary
-from osprotocol._values.annex import annex_for, annex_of, notes_in
+from osprotocol._values.annex import annex_for, annex_of, notes_in, without_annex
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.identity.sets import unsorted
@@ -71,7 +71,7 @@ class _ApprovalCall(RequestCall):
         super().__init__(attempt, position, (message, payload), rules, config)
 
     def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
-        return (self.text[0], self.shown and self.shown.rstrip(), *rules[:5])
+        return (self.text[0], self.shown and without_annex(self.shown), *rules[:5])
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = super().differing(recorded)

@@ -11,7 +11,7 @@ from starlette.responses import Response
 from osprotocol import errors as e
 from osprotocol._client.responder import call_of
 from osprotocol._foundation import limits
-from osprotocol._values.annex import annex_of
+from osprotocol._values.annex import annex_of, without_annex
 from osprotocol._values.json import digest, encode
 from osprotocol.protocol._wire import Wire
 from osprotocol.server.auth.authenticator import acting_as
@@ -67,7 +67,7 @@ class CallReply(Wire):
 async def get_state(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Read what a run has published."""
     state = await here.engine.state(run_id)
-    return reply(b'{"state":%b}%b' % (state.rstrip(), annex_of(state).encode()))
+    return reply(b'{"state":%b}%b' % (without_annex(state), annex_of(state).encode()))
 
 
 @router.post("/runs/{run_id}/calls", responses=responses_of(CallReply, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.CallError))
