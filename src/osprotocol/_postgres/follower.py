@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import threading
 from abc import ABC, abstractmethod
+from collections.abc import Iterable
 from itertools import chain
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from osprotocol._lifecycle.state import Event, RequestState, RunState
@@ -22,6 +23,37 @@ from osprotocol._store.reader import Need
 from osprotocol._store.transaction import Change, event_of_row
 
 _MAX_REMEMBERED: Final = 100_000
+
+
+class _Work(NamedTuple):
+    """What the commits of other processes leave for this process's worker.
+
+    Attributes:
+        ready: about how many runs have become ready.
+        due_at: when the earliest timer is due.
+        may_affect_workers: it must read its own status and the pauses again.
+    """
+
+    ready: int
+    due_at: int | None
+    may_affect_workers: bool
+
+    def estimated_from(self, new_runs: int) -> _Work:
+        """Return the work of a scan with its new runs counted as ready, if any run is."""
+        return self._replace(ready=max(1, new_runs)) if self.ready else self
+
+
+def _work_for_us(connection: Connection, payload: NotifyPayload | None, *, is_served: bool) -> _Work:
+    """Return the work that a notification announces. Without one, query it."""
+    if payload is None:
+        ready, due_at = connection.rows("work_left")[0]
+        return _Work(ready, due_at, may_affect_workers=True)
+    return _Work(payload.ready if is_served else 0, payload.due_at, payload.has_workers)
+
+
+def _may_concern(payload: NotifyPayload | None, workflows: Iterable[str] | None) -> bool:
+    """Return whether the changes may be to runs of these workflows; None for all."""
+    return payload is None or workflows is None or payload.concerns(workflows)
 
 
 class Follower(ABC):
@@ -68,39 +100,51 @@ class Follower(ABC):
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
             self._newest_seen = 0, 0  # that run may be deleted
-        for key in touched if self.signal_by_run else ():
-            if (signal := self.signal_by_run.get(key)) is not None:
-                signal.set()
+        self._signal_threads(touched)
         if not self.interest.is_interested():
             self._scanned = scanned
             self.deletions += has_deleted
             self.external_commits += 1
             return
-        is_served, may_call_back = (
-            payload is None or workflows is None or payload.concerns(workflows)
-            for workflows in (self.interest.workflows(), self.interest.workflows(with_callbacks=True))
-        )
+
+        is_served = _may_concern(payload, self.interest.workflows())
+        may_call_back = _may_concern(payload, self.interest.workflows(with_callbacks=True))
         wanted = self._watched_among(set(touched), is_served=may_call_back)
-        states, events = self._read_since(
-            connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
-        )
-        ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready * is_served, payload.due_at)
-        if wanted and self.owner is None and self.interest.is_waiting():
+        states, events = self._read_since(connection, self._last_seen(wanted, touched))
+        work = _work_for_us(connection, payload, is_served=is_served)
+        is_waiting_client = wanted and self.owner is None and self.interest.is_waiting()
+        if is_waiting_client:
             self.follow()
+
         with self.lock:
             if self.failovers != failovers:
                 return  # the new server may lack these changes; the next scan finds those that it has
             if payload is None and is_polling:  # no count was sent
-                new = self._count_new(touched)
-                ready = ready and max(1, new)
+                work = work.estimated_from(self._count_new(touched))
             for key, state in states.items():
                 self._queue_change(state, events.get(key, []))
-            self.ready += ready
-            self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
+            self._add_work(work)
             self.deletions += has_deleted or len(states) < len(wanted)
-            self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
         self._scanned = scanned
         self.wake_readers()
+
+    def _signal_threads(self, runs: Iterable[int]) -> None:
+        """Wake the threads that wait for one of these runs."""
+        if not self.signal_by_run:
+            return
+        for key in runs:
+            if (signal := self.signal_by_run.get(key)) is not None:
+                signal.set()
+
+    def _last_seen(self, runs: set[int], first_by_run: dict[int, int]) -> dict[int, int]:
+        """Return the event after which to read each run. One that is new here is read from its first change."""
+        return {key: self._seen_event_by_run.get(key, first_by_run[key] - 1) for key in runs}
+
+    def _add_work(self, work: _Work) -> None:
+        self.ready += work.ready
+        self.due_at = min((at for at in (self.due_at, work.due_at) if at is not None), default=None)
+        if work.may_affect_workers:
+            self.has_external_commits = True
 
     def _count_new(self, first_by_run: dict[int, int]) -> int:
         """Count the new runs of a scan, each once: scans overlap, and a worker has counted its own at their commit."""

@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 import psycopg
 from psycopg import errors
@@ -201,66 +202,25 @@ class Store(Follower):
 
     def _try(self, group: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
         """Decide and write the whole batch, again after each conflict. Return the error that prevented the commit."""
-        operations = group.operations
-        doubtful: list[_Sent] = []
-        transaction: PostgresTransaction | None = None
+        precautions = _Precautions()
+        current: _Try | None = None
         connection: Connection | None = None
-        timeouts, may_assume = dict[str, str](), True
         try:
             for _ in range(_TRIES):
                 self.check_usable()
                 if connection is None or connection.is_lost:
                     connection = self._writers.take()
-                transaction = PostgresTransaction(
-                    connection, self.address.schema, self._keys, self.owned, self.clock.now()
-                )
-                transaction.may_assume, is_sent, begun_at = may_assume, False, monotonic_s()
-                transaction.takes_turn = begun_at < self._takes_turns_until_s
+                current = self._begin_try(connection, group.operations, precautions)
                 try:
-                    connection.keep_plans()
-                    if timeouts:
-                        connection.begin(timeouts)
-                    transaction.run_all(operations)
-                    self.after(transaction)
-                    committed = next((one for one in doubtful if one.transaction.is_in(connection)), None)
-                    if committed is not None:
-                        connection.end("ROLLBACK")
-                        transaction = committed.restored()
-                        gaps, unsent = self._read_gaps(connection, transaction), transaction.notify_payload(self.owner)
-                    else:
-                        transaction.check_unchanged()
-                        gaps = self._read_gaps(connection, transaction)
-                        is_sent = True
-                        unsent = self._send(connection, transaction)
-                    if committed is not None or transaction.rests_on_reads(operations):
-                        self._replication.confirm(connection)
+                    committed = self._decide_and_write(connection, current, precautions)
                 except WrongAssumptionError:
-                    may_assume = False
-                except (*_COLLISIONS, *CANCELLED) as error:
-                    if isinstance(error, errors.LockNotAvailable) and transaction.may_give_way:
-                        self._takes_turns_until_s = monotonic_s() + _TURNS_S
-                    elif isinstance(error, CANCELLED):
-                        log_repeat(self.address.shown, "commit", error)
-                        timeouts |= NO_TIMEOUTS
-                    with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
-                        connection.end("ROLLBACK")
-                    self.owned.clear()
-                except (errors.ReadOnlySqlTransaction, errors.FeatureNotSupported):
-                    connection.close()  # the pooler points to a standby now, which may be about to take over
-                    self.owned.clear()
-                except psycopg.Error:  # the timeouts that end a session raise no OperationalError
-                    if not connection.is_lost:
+                    precautions.may_assume = False
+                except (OutdatedError, psycopg.Error) as error:
+                    if not self._recover(connection, error, current, precautions):
                         raise
-                    if is_sent:  # it may be committed; its events show that, now or when the next try conflicts
-                        doubtful.append(_Sent(transaction, operations))
-                    timeouts |= idle_timeout_after(monotonic_s() - begun_at)
                     self.owned.clear()
                 else:
-                    merge_changes(group.external_changes, gaps)  # after the changes that notifications announced
-                    if not is_alone or all(run.is_new for run in transaction.altered):  # or a scan finds the change
-                        self._succeed(group, transaction)
-                    if unsent is not None:
-                        self._listener.send(unsent)
+                    self._announce(group, committed, is_alone=is_alone)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
         except Exception as error:  # noqa: BLE001 - any error fails this batch, never the writer's thread
@@ -268,10 +228,72 @@ class Store(Follower):
                 with contextlib.suppress(psycopg.Error):
                     connection.end("ROLLBACK")
             self.owned.clear()
+            transaction = None if current is None else current.transaction
             return group.fail(transaction, failure_of(error, self.address.shown), error)
         finally:
             if connection is not None:
                 self._writers.give_back(connection)
+
+    def _begin_try(self, connection: Connection, operations: list[Operation], precautions: _Precautions) -> _Try:
+        transaction = PostgresTransaction(connection, self.address.schema, self._keys, self.owned, self.clock.now())
+        begun_at_s = monotonic_s()
+        transaction.may_assume = precautions.may_assume
+        transaction.takes_turn = begun_at_s < self._takes_turns_until_s
+        return _Try(transaction, operations, begun_at_s)
+
+    def _decide_and_write(self, connection: Connection, current: _Try, precautions: _Precautions) -> _Committed:
+        """Run the operations and commit them, unless an earlier try turns out to be committed."""
+        transaction = current.transaction
+        connection.keep_plans()
+        if precautions.timeouts:
+            connection.begin(precautions.timeouts)
+        transaction.run_all(current.operations)
+        self.after(transaction)
+        committed = next((sent for sent in precautions.doubtful if sent.transaction.is_in(connection)), None)
+        if committed is not None:
+            connection.end("ROLLBACK")
+            transaction = current.transaction = committed.restored()
+            gaps = self._read_gaps(connection, transaction)
+            unsent = transaction.notify_payload(self.owner)
+        else:
+            transaction.check_unchanged()
+            gaps = self._read_gaps(connection, transaction)
+            current.is_sent = True
+            unsent = self._send(connection, transaction)
+        if committed is not None or transaction.rests_on_reads(current.operations):
+            self._replication.confirm(connection)
+        return _Committed(transaction, gaps, unsent)
+
+    def _recover(self, connection: Connection, error: Exception, failed: _Try, precautions: _Precautions) -> bool:
+        """Prepare for another try after a conflict, a timeout or a lost server. Return False for any other error."""
+        if isinstance(error, (*_COLLISIONS, *CANCELLED)):
+            if isinstance(error, errors.LockNotAvailable) and failed.transaction.may_give_way:
+                self._takes_turns_until_s = monotonic_s() + _TURNS_S
+            elif isinstance(error, CANCELLED):
+                log_repeat(self.address.shown, "commit", error)
+                precautions.timeouts |= NO_TIMEOUTS
+            with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
+                connection.end("ROLLBACK")
+            return True
+        if isinstance(error, errors.ReadOnlySqlTransaction | errors.FeatureNotSupported):
+            connection.close()  # the pooler points to a standby now, which may be about to take over
+            return True
+        if connection.is_lost:  # the timeouts that end a session raise no OperationalError
+            if failed.is_sent:  # it may be committed; its events show that, now or when the next try conflicts
+                precautions.doubtful.append(_Sent(failed.transaction, failed.operations))
+            precautions.timeouts |= idle_timeout_after(monotonic_s() - failed.begun_at_s)
+            return True
+        return False
+
+    def _announce(self, group: CommitBatch, committed: _Committed, *, is_alone: bool) -> None:
+        """Pass the changes of a commit on, to this process and to the others."""
+        transaction, gaps, unsent = committed
+        merge_changes(group.external_changes, gaps)  # after the changes that notifications announced
+        is_left_to_scan = is_alone and not all(run.is_new for run in transaction.altered)
+        if not is_left_to_scan:
+            self._succeed(group, transaction)
+        if unsent is not None:
+            self._listener.send(unsent)
 
     def _send(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
         """Commit, and notify other processes in the same round trip. Return the payload that is still unsent."""
@@ -412,6 +434,39 @@ class Store(Follower):
         """Copy everything into a new file, as of one commit."""
         assert self._save is not None, "whoever makes a client of it gives it"
         self._save(self.address, target, now)
+
+
+@dataclass(slots=True)
+class _Try:
+    """One try at committing a batch. Once it `is_sent`, a lost connection leaves its outcome in doubt."""
+
+    transaction: PostgresTransaction
+    operations: list[Operation]
+    begun_at_s: float
+    is_sent: bool = False
+
+
+@dataclass(slots=True)
+class _Precautions:
+    """What the next try of a batch does differently, because of how earlier ones failed.
+
+    Attributes:
+        may_assume: False once an assumption that saves a read has been wrong.
+        timeouts: the server's settings to override, because they may have ended a try.
+        doubtful: the tries that may be committed, and must then not be repeated.
+    """
+
+    may_assume: bool = True
+    timeouts: dict[str, str] = field(default_factory=dict)
+    doubtful: list[_Sent] = field(default_factory=list)
+
+
+class _Committed(NamedTuple):
+    """A committed transaction, the unseen changes that others made to its runs before it, and what to notify."""
+
+    transaction: PostgresTransaction
+    gaps: dict[int, Change]
+    unsent: NotifyPayload | None
 
 
 class _Sent:
