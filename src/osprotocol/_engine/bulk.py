@@ -44,6 +44,25 @@ class _Member(NamedTuple):
     above: tuple[str, ...] = ()
 
 
+def _acting_on(name: str, who: Acting | None) -> Acting | None:
+    """Return the caller with an ``Idempotency-Key`` for one run, so that a repeated action reaches the others."""
+    if who is None or not who.reply_key:
+        return who
+    return replace(who, reply_key=f"{who.reply_key}\n{name}")
+
+
+def _in_order(members: list[_Member], command: c.Steering) -> list[_Member]:
+    """Return the runs in the order of their results. Runs that become ready keep the order of their starts."""
+    if not isinstance(command, c.Resume | c.RetryRun):
+        return members
+    members = sorted(members, key=lambda member: member.run.key)
+    if isinstance(command, c.Resume):
+        ids = families_in_order((member.run.id, member.run.parent_id) for member in members)
+        place_by_id = {run_id: place for place, run_id in enumerate(ids)}
+        members.sort(key=lambda member: place_by_id[member.run.id])
+    return members
+
+
 def _parents_first(members: list[_Member], reader: Reader) -> list[_Member]:
     """Move each run right behind its ancestors, so that a family mostly shares a commit."""
     place_by_id = {one.run.id: place for place, one in enumerate(members)}
@@ -72,35 +91,41 @@ class BulkAction:
 
     async def results(self, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
         """Act on the runs, and yield each result once it is durable."""
-        readers, left, who = self._worker.readers, list[_Member](), acting.get()
+        readers = self._worker.readers
+        who = acting.get()
+        members: list[_Member] = []
         for at in range(0, len(names), limits.PAGE_SIZE):
             page = await readers.read(partial(find_each, names=names[at : at + limits.PAGE_SIZE], find=find))
             for name, found in page.items():
                 if isinstance(found, OSProtocolError):
                     yield rejected(name, found)
                 else:
-                    own = replace(who, reply_key=f"{who.reply_key}\n{name}") if who and who.reply_key else who
-                    left.append(_Member(name, found, own))
-        if isinstance(self._command, c.Resume | c.RetryRun):
-            left.sort(key=lambda one: one.run.key)
-        if isinstance(self._command, c.Resume):
-            ids = families_in_order((one.run.id, one.run.parent_id) for one in left)
-            place_by_id = {run_id: place for place, run_id in enumerate(ids)}
-            left.sort(key=lambda one: place_by_id[one.run.id])
-        unreported, result_by_name = deque(one.name for one in left), dict[str, BulkResult]()
-        if isinstance(self._command, c.Cancel) and any(one.run.parent_id for one in left):
-            left = await readers.read(partial(_parents_first, left))
-        while left:
-            self._batch, self._reached = left[: self._size], -1
-            if isinstance(self._command, c.RetryRun):
-                lengths = list(accumulate(one.run.length for one in self._batch))
-                del self._batch[bisect_right(lengths, _EVENTS_AT_ONCE, lo=1) :]
-            results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
-            left[: len(results)] = [one for one, result in zip(self._batch, results, strict=True) if result is None]
-            self._size = min(2 * self._size, limits.PAGE_SIZE)
-            result_by_name.update((result.run_id, result) for result in filter(None, results))
+                    members.append(_Member(name, found, _acting_on(name, who)))
+
+        pending = _in_order(members, self._command)
+        unreported = deque(member.name for member in pending)
+        cancels_children = isinstance(self._command, c.Cancel) and any(member.run.parent_id for member in pending)
+        if cancels_children:
+            pending = await readers.read(partial(_parents_first, pending))
+
+        result_by_name: dict[str, BulkResult] = {}
+        while pending:
+            result_by_name |= await self._act_on_batch(pending)
             while unreported and unreported[0] in result_by_name:
                 yield result_by_name[unreported.popleft()]
+
+    async def _act_on_batch(self, pending: list[_Member]) -> dict[str, BulkResult]:
+        """Act on the first of the pending runs. Remove those that are done, and return their results by name."""
+        self._batch = pending[: self._size]
+        self._reached = -1
+        if isinstance(self._command, c.RetryRun):
+            lengths = list(accumulate(member.run.length for member in self._batch))
+            del self._batch[bisect_right(lengths, _EVENTS_AT_ONCE, lo=1) :]
+        results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
+        deferred = [member for member, result in zip(self._batch, results, strict=True) if result is None]
+        pending[: len(results)] = deferred
+        self._size = min(2 * self._size, limits.PAGE_SIZE)
+        return {result.run_id: result for result in filter(None, results)}
 
     async def _result_of(self, number: int) -> BulkResult | None:
         """Act on one run of the batch. Return None if it has to wait for the next batch."""

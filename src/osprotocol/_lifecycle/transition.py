@@ -155,36 +155,48 @@ class Transition:
         if not self.events and self.before is not None and self.before.is_final:
             return Decision(self.before, [], [], [], self.reply, self.error)
         state = self.state
-        if (
-            state.pause_at is not None
-            and state.pause_settled_at is None
-            and not state.executing
-            and state.ended_at is None
-        ):
-            state.pause_settled_at = self.now
-            # If the pause settles in the decision that requested it, `run.paused` records both.
-            if not self.events or self.events[-1].type != "run.paused":
-                self.emit("run.pause-settled")
+        if state.ended_at is None:
+            self._derive_unfinished()
+        else:
+            update_active_clock(state, self.before, state.status, self.now)
+            state.ready_at = state.due_at = None
+        state.event += len(self.events)
+        state.updated_at = self.now
+        if state.parent is not None:
+            self._notify_parent(state)
+        return made_of(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
+
+    def _derive_unfinished(self) -> None:
+        """Derive the status of a run that has not ended, whether a worker may claim it, and its next timer."""
+        state = self.state
+        if state.pause_at is not None:
+            self._settle_pause()
         held = hold_on(state) in STORED_HOLDS
-        if state.owner is not None and state.wake and not held and not state.executing:
-            # The attempt that holds the run in memory continues it without sending a command.
-            state.executing = True
-        status = state.status if state.ended_at is not None else _status(state, held)
+        is_in_memory = state.owner is not None
+        if is_in_memory and state.wake and not held:
+            state.executing = True  # its attempt continues without sending a command
+
+        status = _status(state, held)
         if status is not state.status:
             self._record_status(status)
         update_active_clock(state, self.before, status, self.now)
         state.status = status
-        state.event += len(self.events)
-        if state.ended_at is not None or state.owner is not None or not _is_ready(state, held):
+
+        if is_in_memory or not _is_ready(state, held):
             state.ready_at = None
         elif not state.ready_at:
             # The microsecond puts it before the rest of its batch, and tells the metrics that it has not waited since.
             state.ready_at = (state.created_at - 1 if self._is_answered() else self.now) - state.head_start
-        state.updated_at = self.now
-        state.due_at = None if state.ended_at is not None else _due_at(state, held)
-        if state.parent is not None:
-            self._notify_parent(state)
-        return made_of(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
+        state.due_at = _due_at(state, held)
+
+    def _settle_pause(self) -> None:
+        """Let a requested pause take effect once the run has stopped executing."""
+        if self.state.pause_settled_at is not None or self.state.executing:
+            return
+        self.state.pause_settled_at = self.now
+        # If the pause settles in the decision that requested it, `run.paused` records both.
+        if not self.events or self.events[-1].type != "run.paused":
+            self.emit("run.pause-settled")
 
     def _is_answered(self) -> bool:
         """Return whether a person, a message or a child makes the run ready, which then goes before newer runs."""

@@ -19,8 +19,9 @@ from osprotocol._lifecycle.state import (
 from osprotocol._postgres.arrays import cells, numbers, texts
 from osprotocol._postgres.pipeline import Binary, Call
 from osprotocol._postgres.queries import QUERIES, with_schema
+from osprotocol._store.altered import Altered
 from osprotocol._store.queries import read_queries
-from osprotocol._store.transaction import Altered, LogRow
+from osprotocol._store.transaction import LogRow
 
 _SQL = read_queries("_postgres", "commit.sql")
 

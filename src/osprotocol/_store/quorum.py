@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from itertools import islice
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, assert_never
 
 from osprotocol._lifecycle.commands import AddStarters, Delegate, Reassign, Respond, Vote
 from osprotocol._lifecycle.eligibility import (
@@ -238,30 +238,50 @@ def with_eligibility(ask: Query, command: Answering, state: RunState, who: Actin
         UserNotFoundError, InvalidOptionError: it hands a request on to a person who could not answer it.
     """
     if isinstance(command, AddStarters):
-        users = filter(None, (user_called(ask, name) for name in command.names))
-        return command._replace(aliases=tuple(name for user in users for name in names_of(ask, user)))
-    person, strict = command.by, who is not None and who.strict
-    others: tuple[str, ...] = ()
-    needs_account = who is not None
-    if isinstance(command, Reassign):
-        person, others = command.to, (command.old,)
-        strict = who is None or who.strict  # the new person will most likely answer on a server
-        needs_account = needs_account or user_called(ask, command.old) is not None
-    elif isinstance(command, Delegate):
-        others = (command.to,)
-    if isinstance(command, Delegate | Reassign):
-        user = user_called(ask, command.to)
-        if user is not None:
-            check_can_answer(user, "to", state.workflow)
-        elif needs_account:
-            raise UserNotFoundError(command.to[:_SHOWN])
-    eligibility = eligibility_of(
-        ask, person, state.requests, now, others=others, strict=strict, workflow=state.workflow
-    )
-    if isinstance(command, Vote) and command.value is not None:
-        meant = (one for one in state.requests if one.is_open and command.request_id in (None, one.id))
-        request = next((one for one in meant if one.kind == "approval"), None)
-        if request is not None and parse_rules(request.rules).four_eyes:
-            is_alone = Roster(ask, now, strict=strict).is_alone(request, state.workflow, person)
-            eligibility = eligibility._replace(is_alone=is_alone)
+        return command._replace(aliases=_aliases_of(ask, command.names))
+    look_up = partial(eligibility_of, ask, requests=state.requests, now=now, workflow=state.workflow)
+    is_signed_in = who is not None
+    strict = who is not None and who.strict
+    match command:
+        case Reassign():
+            needs_account = is_signed_in or user_called(ask, command.old) is not None
+            _check_recipient(ask, command.to, state.workflow, needs_account=needs_account)
+            # Even after a local command, the new person will most likely answer on a server.
+            eligibility = look_up(command.to, others=(command.old,), strict=strict or not is_signed_in)
+        case Delegate():
+            _check_recipient(ask, command.to, state.workflow, needs_account=is_signed_in)
+            eligibility = look_up(command.by, others=(command.to,), strict=strict)
+        case Respond():
+            eligibility = look_up(command.by, strict=strict)
+        case Vote():
+            eligibility = look_up(command.by, strict=strict)
+            edited = _edited_approval(command, state)
+            if edited is not None and parse_rules(edited.rules).four_eyes:
+                is_alone = Roster(ask, now, strict=strict).is_alone(edited, state.workflow, command.by)
+                eligibility = eligibility._replace(is_alone=is_alone)
+        case _:
+            assert_never(command)
     return command._replace(eligibility=eligibility)
+
+
+def _aliases_of(ask: Query, people: tuple[str, ...]) -> tuple[str, ...]:
+    """Return all names of those people who are users."""
+    users = filter(None, (user_called(ask, person) for person in people))
+    return tuple(name for user in users for name in names_of(ask, user))
+
+
+def _check_recipient(ask: Query, name: str, workflow: str, *, needs_account: bool) -> None:
+    """Reject handing a request on to a person who could not answer it."""
+    user = user_called(ask, name)
+    if user is not None:
+        check_can_answer(user, "to", workflow)
+    elif needs_account:
+        raise UserNotFoundError(name[:_SHOWN])
+
+
+def _edited_approval(vote: Vote, state: RunState) -> RequestState | None:
+    """Return the open approval for which a vote has a new value, if any."""
+    if vote.value is None:
+        return None
+    approvals = (request for request in state.requests if request.is_open and request.kind == "approval")
+    return next((request for request in approvals if vote.request_id in (None, request.id)), None)

@@ -90,15 +90,35 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
     """Return False for a run that only a warned person can move, or that one has already answered."""
     if attention_for(run, RESTORED):
         return False
-    if run.updated_at >= backup_at and any(
-        one.status in DECIDED_BY_PEOPLE and (one.closed_at or 0) >= backup_at and parse_notice(one.message).restored
-        for one in transaction.requests(run.key)
-    ):
+    if _is_answered_after_warning(transaction, run, backup_at):
         return False
-    kinds = {one.kind for one in run.requests if one.is_open}
-    has_work = run.executing or run.wake or run.wake_at or run.due_at or run.children_moving or run.children_waiting
-    may_be_cancelled = run.parent or run.line or run.cancel != "none" or tick_of(run.seed, run.labels)
-    return bool(has_work or may_be_cancelled or not kinds or kinds - {"approval", "input"})
+    return _has_work(run) or _may_be_cancelled(run) or not _asks_only_people(run)
+
+
+def _is_answered_after_warning(transaction: Transaction, run: RunState, backup_at: int) -> bool:
+    if run.updated_at < backup_at:
+        return False
+    for request in transaction.requests(run.key):
+        is_answered_since = request.status in DECIDED_BY_PEOPLE and (request.closed_at or 0) >= backup_at
+        if is_answered_since and parse_notice(request.message).restored:
+            return True
+    return False
+
+
+def _has_work(run: RunState) -> bool:
+    """Return whether a worker, a timer or a child can move the run."""
+    return any((run.executing, run.wake, run.wake_at, run.due_at, run.children_moving, run.children_waiting))
+
+
+def _may_be_cancelled(run: RunState) -> bool:
+    """Return whether its cleanup can begin unasked: by its parent, its limit, an earlier cancel or its schedule."""
+    return bool(run.parent or run.line or run.cancel != "none" or tick_of(run.seed, run.labels))
+
+
+def _asks_only_people(run: RunState) -> bool:
+    """Return whether the run has open requests, and all are approvals or inputs."""
+    kinds = {request.kind for request in run.requests if request.is_open}
+    return bool(kinds) and kinds <= {"approval", "input"}
 
 
 def restored_period(transaction: Transaction) -> Period | None:

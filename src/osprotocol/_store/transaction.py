@@ -41,6 +41,7 @@ from osprotocol._lifecycle.state import (
     made_of,
     reader_of,
 )
+from osprotocol._store.altered import Altered
 from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of, split_text
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
@@ -168,19 +169,6 @@ class Change(NamedTuple):
 
     state: RunState
     events: list[Event]
-
-
-class Altered:
-    """A run in a transaction: its state now and before, its new events, and whether its row must be written."""
-
-    __slots__ = ("before", "events", "is_new", "is_rewritten", "state")
-
-    def __init__(self, state: RunState, before: RunState | None, is_new: bool) -> None:
-        self.state = state
-        self.before = before
-        self.events: list[Event] = []
-        self.is_new = is_new
-        self.is_rewritten = False
 
 
 _ANSWERING = (Vote, Respond, Delegate, Reassign)
@@ -539,26 +527,36 @@ class Transaction(ABC):
         else:
             self._undo.append((altered, altered.state, len(altered.events), altered.is_rewritten))
             altered.state = state
-        # The policy records spending.
-        if not light or (before and (state.policy is not before.policy or state.retrying != before.retrying)):
+        # A light change only appends to the journal, unless it has spending (in the policy) or a step's retry.
+        keeps_row = light and before and state.policy is before.policy and state.retrying == before.retrying
+        if not keeps_row:
             altered.is_rewritten = True
-            if state.line is not None:
-                self._keys_by_queue.setdefault(state.line, {})[key] = None
-            if state.line is not None and (state.placed_at is None or state.ended_at is not None):
-                self.changed_queues[state.line] = before is not None or self.changed_queues.get(state.line, False)
-            if before is not None and before.line is not None and before.line != state.line:
-                self._keys_by_queue.setdefault(before.line, {})[key] = None
-                self.changed_queues[before.line] = True
+            self._stage_queues(state, before)
         for event in events:
             altered.events.append(event)
             self._rows.append((key, event))
             if has_large_value(event.value):
                 self._has_large = True
         if decision.requests:
-            self._staged_requests.extend(decision.requests)
-            for request in decision.requests:
-                if has_large_value(request.answer) or type(request.payload) is WithFiles:
-                    self._has_large = True
+            self._stage_requests(decision.requests)
+
+    def _stage_queues(self, state: RunState, before: RunState | None) -> None:
+        """Note the queue that a run is in and one that it has left, and whether they may have a run to admit."""
+        if state.line is not None:
+            self._keys_by_queue.setdefault(state.line, {})[state.key] = None
+            holds_no_slot = state.placed_at is None or state.ended_at is not None
+            if holds_no_slot:
+                self.changed_queues[state.line] = before is not None or self.changed_queues.get(state.line, False)
+        former_queue = None if before is None else before.line
+        if former_queue is not None and former_queue != state.line:
+            self._keys_by_queue.setdefault(former_queue, {})[state.key] = None
+            self.changed_queues[former_queue] = True
+
+    def _stage_requests(self, requests: Sequence[RequestState]) -> None:
+        self._staged_requests.extend(requests)
+        for request in requests:
+            if has_large_value(request.answer) or type(request.payload) is WithFiles:
+                self._has_large = True
 
     def try_apply(self, key: int, command: Command) -> bool:
         """As `apply`, for one run of many. Returns False if it fails for this run, which does not affect the others."""

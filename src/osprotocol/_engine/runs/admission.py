@@ -21,9 +21,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
+from osprotocol._store.altered import Altered
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader import Rows
-from osprotocol._store.transaction import Altered, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.limit import Limit

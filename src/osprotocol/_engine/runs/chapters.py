@@ -50,33 +50,55 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> 
 
     The first event stays: it has the run's input.
     """
-    first, last = (
-        max(0, chapter - limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE for chapter in (previous, state.chapter)
-    )
+    first = _retained_from(previous)
+    last = _retained_from(state.chapter)
     if first == last:
         return
     key = state.key
     if has_unread_events(transaction, key, active_consumers(transaction), last):
         return  # a webhook is that far behind: they are kept as long as the run
-    new = [event for one in transaction.altered if one.state.key == key for event in one.events]
-    renewed = {event.name for event in new if event.type == PUBLISHED}
-    moved = [one for one in published_events(transaction.rows, key) if one.number < last and one.name not in renewed]
-    for event in moved:  # the state outlasts the events that published it
-        transaction.apply(key, c.Note(PUBLISHED, event.value, name=event.name))
+    republished = _republish_state(transaction, key, last)
     transaction.execute("forget_events", key, max(first, 2), last)
     transaction.execute("forget_requests", key, len(state.id) + 2, last)
+    _forget_read_messages(transaction, state)
+    _release_unused_values(transaction, key, republished)
+
+
+def _retained_from(chapter: int) -> int:
+    """Return where the retained events begin, for a chapter that begins at this event."""
+    return max(0, chapter - limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE
+
+
+def _republish_state(transaction: Transaction, key: int, retained_from: int) -> list[Event]:
+    """Record published state again, so that it outlasts the pruned events that published it. Return those events."""
+    unstored = [event for run in transaction.altered if run.state.key == key for event in run.events]
+    renewed = {event.name for event in unstored if event.type == PUBLISHED}
+    published = published_events(transaction.rows, key)
+    pruned = [event for event in published if event.number < retained_from and event.name not in renewed]
+    for event in pruned:
+        transaction.apply(key, c.Note(PUBLISHED, event.value, name=event.name))
+    return pruned
+
+
+def _forget_read_messages(transaction: Transaction, state: RunState) -> None:
     own = f'%,"{state.root_of_keys}"]'
-    if transaction.try_execute("forget_read_messages", key, transaction.now - KEPT_US, own):
+    if transaction.try_execute("forget_read_messages", state.key, transaction.now - KEPT_US, own):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
-    transaction.execute("forget_taken", key)
-    used = {digest for (digest,) in transaction.rows("uses_of", key)}
-    if used:
-        texts = [text for (text,) in transaction.rows("large_texts", key)] + [one.value or "" for one in moved]
-        unused = used - {found[0] for text in texts if (found := large_value_in(text))}
-        unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
-        for digest in unused:
-            transaction.execute("delete_use", key, digest)
-        transaction.release_values(unused)
+    transaction.execute("forget_taken", state.key)
+
+
+def _release_unused_values(transaction: Transaction, key: int, unstored: list[Event]) -> None:
+    """Release the large values and files that neither a run's stored records nor its `unstored` events refer to."""
+    held = {digest for (digest,) in transaction.rows("uses_of", key)}
+    if not held:
+        return
+    texts = [text for (text,) in transaction.rows("large_texts", key)]
+    texts += [event.value or "" for event in unstored]
+    unused = held - {found[0] for found in map(large_value_in, texts) if found}
+    unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
+    for digest in unused:
+        transaction.execute("delete_use", key, digest)
+    transaction.release_values(unused)
 
 
 def first_input(transaction: Transaction, key: int, events: list[Event]) -> str | None:

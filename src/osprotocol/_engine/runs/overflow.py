@@ -27,10 +27,14 @@ def admit_queued_runs(transaction: Transaction) -> None:
         with transaction.isolated(f"cannot apply when_full of run {state.id}"):
             _cancel_outdated(transaction, state, str(state.when_full), _age(state))
     quotas = admission.Quotas(admission.rows_in(transaction))
-    lanes = None
+    prefetched_lanes = None
     for number, queue in enumerate(queues):
-        # A paused run changes the queries. It also takes a lock, even if the pause then turns out to be over.
-        if lanes != (lanes := paused_lanes(transaction)) or number == 1:
+        lanes = paused_lanes(transaction)
+        has_other_queries = lanes != prefetched_lanes  # they skip the paused lanes that were met so far
+        # A paused run in the first queue takes a lock, which drops all reads, even if the pause turns out to be over.
+        may_have_lost_reads = number == 1
+        if has_other_queries or may_have_lost_reads:
+            prefetched_lanes = lanes
             with transaction.isolated("cannot read the runs that wait for a limit"):
                 admission.prefetch(transaction, queues[number:], quotas)
         with transaction.isolated("cannot admit the runs that wait for a limit"):

@@ -13,7 +13,8 @@ from osprotocol._foundation.clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.core.spans import attributes_of
-from osprotocol._store.transaction import Altered, Change, Transaction
+from osprotocol._store.altered import Altered
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._tracing.contexts import has_begun
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._tracing.provider import current_tracer

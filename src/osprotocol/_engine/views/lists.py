@@ -101,6 +101,25 @@ class RunPage:
 
     def read(self, reader: Reader) -> bool:
         """Scan the next slice, and return whether the page is complete."""
+        self._prepare(reader)
+        bounds = self._next_slice(reader)
+        if bounds is None:
+            return True
+        first, last = bounds
+        missing = self._limit + 1 - len(self._found)  # one more shows whether another page follows
+        most = self._rows_to_read(missing)
+        rows = self._select(reader, first, last, most)
+        self._add(reader, self._matching(reader, rows, missing))
+
+        is_whole = len(rows) < most
+        if self._oldest_first:
+            self._after = last if is_whole else rows[-1][_KEY]
+        else:
+            self._before = first if is_whole else rows[-1][_KEY]
+        return len(self._found) > self._limit or (is_whole and self._needs_no_slices)
+
+    def _prepare(self, reader: Reader) -> None:
+        """Bound the scan before its first slice."""
         if self._oldest_first and self._before == ALL_ROWS:
             # All pages end with the run that is the newest now, or a bulk retry would reach its own retries.
             [(_, newest)] = reader.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
@@ -108,40 +127,49 @@ class RunPage:
         if self._keys is not None:
             self._narrow(reader, *self._keys)
             self._keys = None
-        first, last = self._after + 1, self._before - 1
-        if not self._needs_no_slices:
-            size = INPUTS_AT_ONCE if self._is_searching else ROWS_AT_ONCE
-            if self._oldest_first:
-                [(first, last)] = reader.rows(_RUNS_BETWEEN, (self._after, self._before, size))
-            else:
-                [(first, last)] = reader.rows(_RUNS_BEFORE, (self._before, size))
-            if first is None or (self._since and scalar(reader.rows(_NEWEST_START, (first, last))) < self._since):
-                return True
+
+    def _next_slice(self, reader: Reader) -> tuple[int, int] | None:
+        """Return the first and last key of the next slice; None if no run is left that could match."""
+        if self._needs_no_slices:
+            return self._after + 1, self._before - 1
+        size = INPUTS_AT_ONCE if self._is_searching else ROWS_AT_ONCE
+        if self._oldest_first:
+            [(first, last)] = reader.rows(_RUNS_BETWEEN, (self._after, self._before, size))
+        else:
+            [(first, last)] = reader.rows(_RUNS_BEFORE, (self._before, size))
+        if first is None:
+            return None
+        is_before_period = self._since and scalar(reader.rows(_NEWEST_START, (first, last))) < self._since
+        return None if is_before_period else (first, last)
+
+    def _rows_to_read(self, missing: int) -> int:
+        """Return how many rows to select: a whole batch if `_matching` will drop some."""
+        if self._is_searching:
+            return limits.PAGE_SIZE
+        return missing if self._failure is None else _FAILURES_AT_ONCE
+
+    def _select(self, reader: Reader, first: int, last: int, most: int) -> list[tuple[Any, ...]]:
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
-        left = self._limit + 1 - len(self._found)
-        most = left if self._failure is None else _FAILURES_AT_ONCE
-        most = limits.PAGE_SIZE if self._is_searching else most
         order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; the caller's values are bound.
         sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
-        rows = reader.rows_for_display(sql, (first, last, *self._values))
-        found = rows if self._failure is None else [row for row in rows if self._matches_failure(row)]
-        if self._is_searching:
-            reader.prefetch("input_of_run", ((row[_KEY],) for row in found))
-        matching = (
-            row for row in found if not self._is_searching or self._arguments.match(reader, *_key_and_name(row))
-        )
-        found = list(islice(matching, left))
-        runs = reader.map(lambda row: _shown_run(reader, row), found)
-        excerpts = self._arguments.excerpts(reader, [*map(_key_and_name, found)])
-        for row, run, excerpt in zip(found, runs, excerpts, strict=True):
+        return reader.rows_for_display(sql, (first, last, *self._values))
+
+    def _matching(self, reader: Reader, rows: list[tuple[Any, ...]], most: int) -> list[tuple[Any, ...]]:
+        """Apply the filters that SQL cannot: the reason of a failure, and the search of arguments."""
+        if self._failure is not None:
+            rows = [row for row in rows if self._matches_failure(row)]
+        if not self._is_searching:
+            return rows[:most]
+        reader.prefetch("input_of_run", ((row[_KEY],) for row in rows))
+        matching = (row for row in rows if self._arguments.match(reader, *_key_and_name(row)))
+        return list(islice(matching, most))
+
+    def _add(self, reader: Reader, rows: list[tuple[Any, ...]]) -> None:
+        runs = reader.map(lambda row: _shown_run(reader, row), rows)
+        excerpts = self._arguments.excerpts(reader, [*map(_key_and_name, rows)])
+        for row, run, excerpt in zip(rows, runs, excerpts, strict=True):
             self._found.append((row[_KEY], run.model_copy(update={"excerpt": excerpt})))
-        is_whole = len(rows) < most
-        if self._oldest_first:
-            self._after = last if is_whole else rows[-1][_KEY]
-        else:
-            self._before = first if is_whole else rows[-1][_KEY]
-        return len(self._found) > self._limit or (is_whole and self._needs_no_slices)
 
     def _matches_failure(self, row: tuple[Any, ...]) -> bool:
         return reason_in(*(row[column] for column in _READ_FOR_REASON)).id == self._failure

@@ -61,29 +61,30 @@ class AlertReporter:
         requests: list[tuple[RunState, RequestState]] = []
         for state, events in changes.values():
             try:
-                if state.ready_at is not None and not self.watches_queues and self._worker.queues is not None:
-                    known = known_workflows().get(state.workflow)
-                    self.watches_queues = known is not None and (state.queue or known.queue) not in self._worker.queues
-                if state.open_requests and any(event.type in _OPENING_EVENTS for event in events):
-                    requests += [
-                        (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
-                    ]
+                if state.ready_at is not None and not self.watches_queues:
+                    self.watches_queues = self._is_in_other_queue(state)
+                if state.open_requests:
+                    requests += [(state, request) for request in _newly_restricted(state, events)]
                 if state.error is not None:
                     self._report_end(state, events, errors_by_run.get(state.key))
                 if state.retrying is not None:
-                    for event in (event for event in events if event.type in ("step.retrying", "run.retrying")):
-                        self._report_try(state, event)
+                    self._report_tries(state, events)
                 if state.length > limits.EVENTS_PER_RUN // 2:
-                    for detail in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
-                        self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
-                for request in state.requests:
-                    if request.kind == "attention" and request.is_open:
-                        self._notices.needs_attention(state.id, request.id, request.prompt, state.workflow)
+                    self._report_length(state, events)
+                if state.requests:
+                    self._report_attention(state)
             except Exception as raised:  # noqa: BLE001 - the other runs must still be reported
                 self._errors.report(f"cannot report on run {state.id}", raised)
         if requests:
             with self._errors.guard("cannot check who may answer a request"):
                 self._check_people(requests)
+
+    def _is_in_other_queue(self, state: RunState) -> bool:
+        """Return whether a run is known to be in a queue that this worker does not serve."""
+        workflow = known_workflows().get(state.workflow)
+        if workflow is None or self._worker.queues is None:
+            return False
+        return (state.queue or workflow.queue) not in self._worker.queues
 
     def _report_end(self, state: RunState, events: list[Event], exception: BaseException | None) -> None:
         if not any(event.type in ("run.failed", "run.cancelled") for event in events):
@@ -95,10 +96,23 @@ class AlertReporter:
         cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
         self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
 
-    def _report_try(self, state: RunState, event: Event) -> None:
-        data = decode(event.value)
-        next_at = data.get("retryAt") or to_iso(data["until"])
-        self._notices.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
+    def _report_tries(self, state: RunState, events: list[Event]) -> None:
+        for event in events:
+            if event.type in ("step.retrying", "run.retrying"):
+                data = decode(event.value)
+                next_at = data.get("retryAt") or to_iso(data["until"])
+                self._notices.failed_try(state.id, state.workflow, event.name, data["attempt"], data["error"], next_at)
+
+    def _report_length(self, state: RunState, events: list[Event]) -> None:
+        for event in events:
+            if event.type == NEAR_LIMIT:
+                detail = decode(event.value)
+                self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
+
+    def _report_attention(self, state: RunState) -> None:
+        for request in state.requests:
+            if request.kind == "attention" and request.is_open:
+                self._notices.needs_attention(state.id, request.id, request.prompt, state.workflow)
 
     def _check_people(self, requests: list[tuple[RunState, RequestState]]) -> None:
         now = self._worker.clock.now()
@@ -133,6 +147,13 @@ class AlertReporter:
             for name in unknown.keys() - self._unknown_workflows.keys():
                 self._notices.unknown_workflow(*unknown[name])
             self._unknown_workflows = unknown
+
+
+def _newly_restricted(state: RunState, events: list[Event]) -> list[RequestState]:
+    """Return the requests for which these events have set or narrowed who may answer."""
+    if not any(event.type in _OPENING_EVENTS for event in events):
+        return []
+    return [request for request in state.requests if _has_rules(request) and _is_affected(request, events)]
 
 
 def _has_rules(request: RequestState) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import NamedTuple
 
 from osprotocol._engine.runs import cleanups, retention, schedules
 from osprotocol._engine.worker.worker import Worker
@@ -17,6 +18,15 @@ _DUE_AT_ONCE = 500
 _DELETED_AT_ONCE = 100
 _OTHERS_DUE_US = US_PER_S
 _POSTPONED_US = 10 * US_PER_S
+
+
+class _Due(NamedTuple):
+    """The runs that a sweep handles, and when the next stored timer, expiry and deletion are due."""
+
+    keys: list[int]
+    timer_at: int | None
+    expires_at: int | None
+    delete_at: int | None
 
 
 class DueTimers:
@@ -65,35 +75,57 @@ class DueTimers:
         self._writer.put(FunctionOperation(self._do_due, self._done))
 
     def _do_due(self, transaction: Transaction) -> tuple[list[int], int | None, int | None]:
-        me, now = self._worker.key, transaction.now
-        ours: list[int] = []
-        self._items, self._rejections = [], transaction.rejections
-        postponed = self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
-        found = transaction.keys("due_runs", now, me, now - _OTHERS_DUE_US, self._at_once + len(postponed))
-        [(due_at, expires_at, delete_at)] = transaction.rows("next_due", now)
+        """Fire timers and schedules. Return this worker's runs among them, and when to sweep and to delete next."""
+        now = transaction.now
+        self._items = []
+        self._rejections = transaction.rejections
+        self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
+
+        due = self._find_due(transaction)
+        self._items += due.keys
+        ours = self._run_timers(transaction, due.keys)
+        upcoming = [due.timer_at, due.expires_at, *self._further_timers(transaction)]
+        tick_at = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
+
+        upcoming += [tick_at, *self._retry_at_by_item.values()]
+        if len(self._items) >= self._at_once:
+            upcoming.append(now)  # more may be due
+        elif due.keys:
+            upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
+        sweep_at = min((at for at in upcoming if at is not None), default=None)
+        return ours, sweep_at, due.delete_at
+
+    def _find_due(self, transaction: Transaction) -> _Due:
+        """Find a batch of runs with a due timer or expiry, except those that are postponed."""
+        now = transaction.now
+        postponed = self._retry_at_by_item
+        most = self._at_once + len(postponed)
+        found = transaction.keys("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, most)
+        [(timer_at, expires_at, delete_at)] = transaction.rows("next_due", now)
         if expires_at is not None and expires_at <= now:
-            expiring = transaction.rows("expiring_runs", now, self._at_once + len(postponed))
+            expiring = transaction.rows("expiring_runs", now, most)
             found += [key for key, at in expiring if at <= now]
             expires_at = next((at for _, at in expiring if at > now), None)
-        keys = [key for key in found if key not in postponed][: self._at_once]
-        self._items += keys
+        keys = [key for key in found if key not in postponed]
+        return _Due(keys[: self._at_once], timer_at, expires_at, delete_at)
+
+    def _further_timers(self, transaction: Transaction) -> list[int]:
+        """Return the instants that ``next_due`` misses: timers set in this commit, and those left to a run's worker."""
+        now = transaction.now
+        unstored = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
+        elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, self._worker.key)
+        return unstored + [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
+
+    def _run_timers(self, transaction: Transaction, keys: list[int]) -> list[int]:
+        """Fire or postpone the timer of each run. Return the runs that this worker has."""
+        ours = []
         transaction.preload(keys)
         for key, (is_ours, delay_us) in zip(keys, transaction.for_each(self._run_timer, keys), strict=True):
             if is_ours:
                 ours.append(key)
             if delay_us:
-                postponed[key] = now + delay_us
-        upcoming = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
-        upcoming += [at for at in (due_at, expires_at) if at is not None]
-        elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, me)
-        upcoming += [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
-        scheduled = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
-        upcoming += [*postponed.values(), *([] if scheduled is None else [scheduled])]
-        if len(self._items) >= self._at_once:
-            upcoming.append(now)  # more may be due
-        elif keys:
-            upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
-        return ours, min(upcoming, default=None), delete_at
+                self._retry_at_by_item[key] = transaction.now + delay_us
+        return ours
 
     def _run_timer(self, transaction: Transaction, key: int) -> tuple[bool, int]:
         """Return whether this worker has the run, and by how long its timer is postponed."""
