@@ -10,6 +10,8 @@ import psycopg
 import pytest
 
 from osprotocol import Context, RunOptions, step, workflow
+from osprotocol._lifecycle.labels import RunLabels
+from osprotocol._postgres import migrations
 from osprotocol.connect import connect_hooked
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -67,3 +69,34 @@ async def test_views_show_instants_and_json(server: Server) -> None:
         for query in ";".join(queries).replace("osp.", f"{schema}.").split(";"):
             if query.strip():
                 reader.execute(query)
+
+
+@workflow(name="sql-remind", title="Remind", queue="sql-mail")
+async def remind(ctx: Context) -> None:
+    """Its runs store a title and a queue among their labels."""
+
+
+async def test_the_view_reads_labels_as_their_codec_does(server: Server) -> None:
+    schema = new_schema()
+    async with connect_hooked(f"{server.url}?schema={schema}", worker=False):
+        await remind.with_options(RunOptions(labels={"shop": "x"}, inherited_labels=["shop"])).start()
+    with psycopg.connect(server.url, options=f"-csearch_path={schema}") as reader:
+        [(stored,)] = reader.execute("SELECT labels FROM runs")
+        [shown] = reader.execute("SELECT labels, title FROM runs_view")
+    labels = RunLabels.parse(stored)
+    assert (labels.declared_queue, labels.inherited) == ("sql-mail", {"shop": "x"})
+    assert shown == (labels.user, labels.title) == ({"shop": "x"}, "Remind")
+
+
+async def test_an_upgrade_keeps_grants_and_dependent_views(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    schema = new_schema()
+    url = f"{server.url}?schema={schema}"
+    with monkeypatch.context() as older:
+        older.setattr(migrations, "SCHEMA_VERSION", 14)
+        migrations.prepare(url, [])
+    with psycopg.connect(server.url, options=f"-csearch_path={schema}", autocommit=True) as reader:
+        reader.execute("CREATE VIEW report AS SELECT labels FROM runs_view; GRANT SELECT ON runs_view TO PUBLIC")
+        async with connect_hooked(url, worker=False):
+            await remind.start()
+        assert reader.execute("SELECT labels FROM report").fetchall() == [({},)]
+        assert reader.execute("SELECT has_table_privilege('public', 'runs_view', 'SELECT')").fetchall() == [(True,)]
