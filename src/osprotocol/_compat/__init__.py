@@ -207,31 +207,56 @@ def start_arguments(
 
     Workflows had at most one parameter then. Any other call is returned unchanged, and keeps today's error.
     """
-    parameters, unchanged = workflow.parameters, (workflow.run_options, args, kwargs)
-    names = parameters._names
-    if not workflow._has_old_forms:
+    unchanged = workflow.run_options, args, kwargs
+    parameters = workflow.parameters
+    given = _bind_old_start(parameters, args, kwargs) if workflow._has_old_forms else None
+    if given is None:
         return unchanged
-    if len(names) > 1 or len(args) > 2 or kwargs.keys() - ("input", "options")[len(args) :]:
+    options = given.get("options")
+    if options is not None:
+        if not isinstance(options, type(workflow.run_options)):
+            return unchanged
+        if workflow.run_options is not _find("protocol.run.no_options")():
+            problem = "cannot be combined with with_options(); pass all of them there"
+            raise errors.InvalidOptionError("options", problem)
+    positional = _old_input(parameters, given)
+    if positional is None:
         return unchanged
-    if not args and (tuple(kwargs) == names or (not kwargs and parameters._defaults)):
-        return unchanged
-    given = dict(zip(("input", "options"), args, strict=False)) | kwargs
-    value, options = given.get("input"), given.get("options")
-    if options is not None and not isinstance(options, type(workflow.run_options)):
-        return unchanged
-    if options is not None and workflow.run_options is not _find("protocol.run.no_options")():
-        raise errors.InvalidOptionError("options", "cannot be combined with with_options(); pass all of them there")
+    _warn_of_old_start(workflow, given, positional)
+    return options or workflow.run_options, positional, {}
+
+
+def _bind_old_start(parameters: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any] | None:
+    """Return the arguments of ``(input, options)`` by name; None if the call does not have that form."""
+    old_names = ("input", "options")
+    has_other_arguments = len(args) > len(old_names) or kwargs.keys() - old_names[len(args) :]
+    if len(parameters._names) > 1 or has_other_arguments:
+        return None
+    if not args:
+        is_valid_today = tuple(kwargs) == parameters._names or (not kwargs and parameters._defaults)
+        if is_valid_today:
+            return None
+    return dict(zip(old_names, args, strict=False)) | kwargs
+
+
+def _old_input(parameters: Any, given: dict[str, Any]) -> tuple[Any, ...] | None:
+    """Return today's arguments for the old `input`, whose default was None; None if the workflow cannot take it."""
     is_required = bool((parameters.schema or {}).get("required"))
-    if (value is not None and not names) or (not given and not (is_required and _accepts_none(parameters))):
-        return unchanged
-    args = (value,) if value is not None or is_required else ()
-    flow = workflow.name if options is None else f"{workflow.name}.with_options(options)"
-    shown = ["None" if value is None else names[0]] if args else []
+    if not given:
+        return (None,) if is_required and _accepts_none(parameters) else None
+    if given.get("input") is None:
+        return (None,) if is_required else ()
+    return (given["input"],) if parameters._names else None
+
+
+def _warn_of_old_start(workflow: Any, given: dict[str, Any], args: tuple[Any, ...]) -> None:
+    form = f"with ({', '.join(given)})" if given else "without its argument"
+    flow = workflow.name if given.get("options") is None else f"{workflow.name}.with_options(options)"
+    shown = ["None" if value is None else workflow.parameters._names[0] for value in args]
     _deprecated(
-        f"starting {workflow.name!r} " + (f"with ({', '.join(given)})" if given else "without its argument"),
+        f"starting {workflow.name!r} {form}",
         f"{flow}.start({''.join(shown)}), ctx.run({', '.join([flow, *shown])}) and so on",
     )
-    return options or workflow.run_options, args, {}
 
 
 def _accepts_none(parameters: Any) -> bool:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 Mark = Literal[".", ","] | None
 """A reader's decimal mark; None if it is not known."""
@@ -42,6 +42,20 @@ class AmbiguousError(ValueError):
     """A text has two meanings for its reader. The message names both, and how to type each."""
 
 
+class _Typed(NamedTuple):
+    """A number as it was typed. Its `body` has the digits, their grouping and the decimal mark."""
+
+    sign: str
+    body: str
+    exponent: str
+
+    @property
+    def ambiguous_mark(self) -> str | None:
+        """The point or comma that may be either a decimal mark or grouping."""
+        found = _AMBIGUOUS.fullmatch(self.body)
+        return found[2] if found and not self.exponent else None
+
+
 def decimal_mark(language: str) -> Mark:
     """Return the decimal mark of a language tag, a POSIX locale, or the first language in ``Accept-Language``."""
     name, *subtags = re.split("[-_]", re.split("[,;.@]", language.strip().lower())[0])
@@ -71,31 +85,60 @@ def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
         AmbiguousError: it has two meanings for this person.
         ValueError: it is not a number.
     """
-    wanted = "a whole number, for example 1000" if whole else f"a number, for example 12{mark or '.'}5"
+    read = _read_integer if whole else _read_decimal
+    typed = _split(text)
+    number = None if typed is None else read(typed, mark)
+    if number is None:
+        wanted = "a whole number, for example 1000" if whole else f"a number, for example 12{mark or '.'}5"
+        raise ValueError(f"must be {wanted}")
+    return number
+
+
+def _split(text: str) -> _Typed | None:
     parts = _PARTS.fullmatch(plain_digits(text.translate(_SIGNS)))
     if parts is None:
-        raise ValueError(f"must be {wanted}")
-    sign, body, exponent = "-" if parts[1] == "-" else "", parts[2], parts[3] or ""
+        return None
+    return _Typed(sign="-" if parts[1] == "-" else "", body=parts[2], exponent=parts[3] or "")
+
+
+def _read_integer(typed: _Typed, mark: Mark) -> str | None:
+    if separator := typed.ambiguous_mark:
+        large = typed.sign + typed.body.replace(separator, "")
+        if mark is None:
+            raise AmbiguousError(f"must be a whole number; if {typed.sign}{typed.body} means {large}, type that")
+        # The reader's own grouping is fine. With a decimal mark, "1.000" still more likely means a thousand than one.
+        return None if separator == mark else large
+    digits = _digits_in(typed.body)
+    if digits is None or typed.exponent:
+        return None
+    integer, decimals = digits
+    return None if decimals.strip("0") else typed.sign + integer
+
+
+def _read_decimal(typed: _Typed, mark: Mark) -> str | None:
+    if typed.ambiguous_mark not in (None, mark):
+        before, after = (typed.sign + typed.body).split(typed.ambiguous_mark)
+        small = before if after == "000" else unambiguous(f"{before}.{after}").replace(".", mark or ".")
+        raise AmbiguousError(f"{typed.sign}{typed.body} can be read in two ways; type {before}{after} or {small}")
+    digits = _digits_in(typed.body)
+    if digits is None:
+        return None
+    integer, decimals = digits
+    fraction = f".{decimals}" if decimals else ""
+    return typed.sign + integer + fraction + typed.exponent
+
+
+def _digits_in(body: str) -> tuple[str, str] | None:
+    """Return the digits before and after the decimal mark; None if there are none, or they are wrongly grouped."""
     point = _decimal_mark_in(body)
-    if (ambiguous := _AMBIGUOUS.fullmatch(body)) and ambiguous[2] != mark and not exponent:
-        if not whole or mark is None:
-            large, small = f"{sign}{ambiguous[1]}{ambiguous[3]}", f"{sign}{ambiguous[1]}.{ambiguous[3]}"
-            other = sign + ambiguous[1] if ambiguous[3] == "000" else unambiguous(small).replace(".", mark or ".")
-            if whole:
-                raise AmbiguousError(f"must be a whole number; if {sign}{body} means {large}, type that")
-            raise AmbiguousError(f"{sign}{body} can be read in two ways; type {large} or {other}")
-        point = None  # the reader's own grouping, in a field without decimals
     integer, _, decimals = body.rpartition(point) if point else (body, "", "")
+    if not (integer or decimals):
+        return None
     separators = set(re.findall("[^0-9]", integer))
-    is_valid = len(separators) <= 1 and _GROUPED.fullmatch(re.sub("[., ]", "_", integer)) and point not in separators
-    if not is_valid or not _DECIMALS.fullmatch(decimals) or not (integer or decimals):
-        raise ValueError(f"must be {wanted}")
-    integer, decimals = re.sub("[^0-9]", "", integer).lstrip("0") or "0", decimals.replace(" ", "")
-    if not whole:
-        return f"{sign}{integer}{'.' if decimals else ''}{decimals}{exponent}"
-    if exponent or decimals.strip("0") or (ambiguous and point):  # "1.000" more likely means a thousand than one
-        raise ValueError(f"must be {wanted}")
-    return sign + integer
+    is_grouped_well = _GROUPED.fullmatch(re.sub("[., ]", "_", integer)) and _DECIMALS.fullmatch(decimals)
+    if len(separators) > 1 or not is_grouped_well:
+        return None
+    return re.sub("[^0-9]", "", integer).lstrip("0") or "0", decimals.replace(" ", "")
 
 
 def _decimal_mark_in(body: str) -> str | None:

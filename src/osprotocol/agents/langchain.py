@@ -6,10 +6,11 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._runtime.adapters import about
+from osprotocol.context import Context
 
 require_extra("langchain", "osprotocol.agents.langchain")
 
@@ -52,6 +53,40 @@ from osprotocol.errors import WorkflowDefinitionError
 __all__ = ["Durable", "durable_model"]
 
 install()
+
+
+class _Try(NamedTuple):
+    """One try of a tool call, as earlier middleware hands it on.
+
+    Attributes:
+        tool: its name, which later middleware may change in the request.
+        content: tells it from equal calls in other conversations.
+        history: looks it up in the journal, given the arguments that it runs with.
+    """
+
+    tool: str
+    request: ToolCallRequest
+    handler: Handler
+    guards: ToolGuards | None
+    record: CallRecord
+    content: Any
+    history: Callable[[dict[str, Any]], History]
+
+
+class _Permit(NamedTuple):
+    """The form in which a call may run.
+
+    Attributes:
+        request: with the arguments that people may have edited.
+        allowed: what the policy has seen, against which the changes of later middleware are checked.
+        notice: tells the model about the edit.
+        text_notice: likewise, if a step's result is text. Releases up to 0.2.0 told the model in this case alone.
+    """
+
+    request: ToolCallRequest
+    allowed: Allowed
+    notice: str = ""
+    text_notice: str = ""
 
 
 class Durable(AgentMiddleware[Any, Any, Any]):
@@ -126,51 +161,76 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         return await guards.make_try(label_of(request), partial(self._try, request, handler, guards), guards.dump)
 
     async def _try(self, request: ToolCallRequest, handler: Handler, guards: ToolGuards | None) -> Result:
-        context, call, notice, old_notice = workflow_context(), request.tool_call, "", ""
-        name, record = call["name"], CallRecord() if guards is None else guards.record
-        content = None if context is None else [name, call["args"], content_of(request.state["messages"])]
-        history = partial(self._history, request, content)
+        """Apply the policy to a call, and execute it."""
+        context = workflow_context()
+        call = request.tool_call
+        content = None if context is None else [call["name"], call["args"], content_of(request.state["messages"])]
+        record = CallRecord() if guards is None else guards.record
+        tried = _Try(call["name"], request, handler, guards, record, content, partial(self._history, request, content))
         if request.tool is None and not self._holds_unknown(call, handler, guards):
-            stop_if_removed(name, call["args"], history(call["args"]))
+            stop_if_removed(call["name"], call["args"], tried.history(call["args"]))
             with setting(allowed, Allowed(set(), None)):
                 return await handler(request)  # tells the model that there is no such tool
-        seen = Allowed({name, name if request.tool is None else request.tool.name}, copy.copy(call["args"]))
-        if (
-            self._policy is not None
-            or "verdicts" in record.fields
-            or has_lone_verdicts()
-            or host_records(call["id"], content)
-        ):
-            label = label_of(request)
-            if label not in record.decisions or (record.is_asked_again and history(call["args"]).questions):
-                with about(content), setting(allowed, seen._replace(is_approved=True)):
-                    record.decisions[label] = await _decision(self._rules, request, handler, history, record)
-            outcome, arguments = record.decisions[label]
-            if not isinstance(outcome, Outcome):
-                return outcome
-            if not outcome.allowed:
-                return refusal(request, outcome.notice)
-            seen = seen._replace(is_approved=outcome.was_asked)
-            if outcome.arguments != arguments:
-                notice = outcome.notice
-                old_notice = edit_notice(outcome.by, outcome.arguments)
-                request = request.override(tool_call={**call, "args": outcome.arguments})
+        permit = await self._permit(tried)
+        if not isinstance(permit, _Permit):
+            return permit
         if context is None:
-            return await handler(request)
-        arguments = request.tool_call["args"]
-        if guards is not None and guards.stops(lambda: history(arguments).execution):
-            return refusal(request, record.fields["blocked"])
-        with setting(allowed, seen):
-            if name in self._agents:
-                with about(content):
-                    result = await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
-            else:
-                enter = (record.next_try if guards is None else guards.next_key)(name, arguments)
-                result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content, enter)
-                if isinstance(result, ToolMessage) and isinstance(result.content, str):
-                    notice = old_notice  # releases up to 0.2.0 told the model in this case alone
-                if record.key is None and (turn := current_turn.get()) is not None:
-                    turn.transcript.skip_result(call["id"])
+            return await handler(permit.request)
+        if guards is not None and guards.stops(lambda: tried.history(permit.request.tool_call["args"]).execution):
+            return refusal(permit.request, record.fields["blocked"])
+        with setting(allowed, permit.allowed):
+            if tried.tool in self._agents:
+                return await self._run_agent(context, tried, permit)
+            return await self._run_step(tried, permit)
+
+    async def _permit(self, tried: _Try) -> _Permit | Result:
+        """Return how a call may run, or else what the model gets instead of its result."""
+        request = tried.request
+        call = request.tool_call
+        tools = {tried.tool} if request.tool is None else {tried.tool, request.tool.name}
+        seen = Allowed(tools, copy.copy(call["args"]))
+        if self._policy is None and not _had_policy(tried):
+            return _Permit(request, seen)
+        outcome, arguments = await self._decide_once(tried, seen)
+        if not isinstance(outcome, Outcome):
+            return outcome
+        if not outcome.allowed:
+            return refusal(request, outcome.notice)
+        seen = seen._replace(is_approved=outcome.was_asked)
+        if outcome.arguments == arguments:
+            return _Permit(request, seen)
+        edited = request.override(tool_call={**call, "args": outcome.arguments})
+        return _Permit(edited, seen, outcome.notice, edit_notice(outcome.by, outcome.arguments))
+
+    async def _decide_once(self, tried: _Try, seen: Allowed) -> tuple[Outcome | Result, Any]:
+        """Return the `_decision` about a call. It covers further tries, unless release 0.3.0 has asked about each."""
+        decisions = tried.record.decisions
+        label = label_of(tried.request)
+        if label not in decisions or _was_asked_again(tried):
+            with about(tried.content), setting(allowed, seen._replace(is_approved=True)):
+                decisions[label] = await _decision(self._rules, tried)
+        decision: tuple[Outcome | Result, Any] = decisions[label]
+        return decision
+
+    async def _run_agent(self, context: Context, tried: _Try, permit: _Permit) -> Result:
+        """Run a tool whose agent makes steps of its own."""
+        call = tried.request.tool_call
+        with about(tried.content):
+            agent = _guarded(self._agents, tried.handler, permit.request)
+            result = await context.host(agent, key=f"{tried.tool} {call['id']}")
+        return _with_notice(result, call["id"], permit.notice) if permit.notice else result
+
+    async def _run_step(self, tried: _Try, permit: _Permit) -> Result:
+        call = tried.request.tool_call
+        count_try = tried.record.next_try if tried.guards is None else tried.guards.next_key
+        enter = count_try(tried.tool, permit.request.tool_call["args"])
+        step = ToolStep(permit.request, tried.handler, settings_of(self._tool_settings, tried.tool))
+        result = await step.run(tried.content, enter)
+        turn = current_turn.get()
+        if turn is not None and tried.record.key is None:  # a step of release 0.3.0, which sent its own result
+            turn.transcript.skip_result(call["id"])
+        is_text = isinstance(result, ToolMessage) and isinstance(result.content, str)
+        notice = permit.text_notice if is_text else permit.notice
         return _with_notice(result, call["id"], notice) if notice else result
 
     def _holds_unknown(self, call: Any, handler: Handler, guards: ToolGuards | None) -> bool:
@@ -192,6 +252,17 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         return History(host_records(id, content), step_records(step, {"id": id, "arguments": arguments}, content))
 
 
+def _had_policy(tried: _Try) -> bool:
+    """Whether an earlier pass may have decided about a call. That stands even if the policy was removed since."""
+    if "verdicts" in tried.record.fields or has_lone_verdicts():
+        return True
+    return bool(host_records(tried.request.tool_call["id"], tried.content))
+
+
+def _was_asked_again(tried: _Try) -> bool:
+    return tried.record.is_asked_again and bool(tried.history(tried.request.tool_call["args"]).questions)
+
+
 def _with_notice(result: Any, call: str, notice: str) -> Any:
     """A tool's result with a text in front of what the model gets."""
     if isinstance(result, Command) and isinstance(result.update, dict) and "messages" in result.update:
@@ -206,14 +277,9 @@ def _with_notice(result: Any, call: str, notice: str) -> Any:
     return result.model_copy(update={"content": first + result.content})
 
 
-async def _decision(
-    policy: Policy,
-    request: ToolCallRequest,
-    handler: Handler,
-    history: Callable[[dict[str, Any]], History],
-    record: CallRecord,
-) -> tuple[Outcome | Result, Any]:
+async def _decision(policy: Policy, tried: _Try) -> tuple[Outcome | Result, Any]:
     """The decision about a call, and the arguments that it is about. Or LangChain's answer to invalid arguments."""
+    request = tried.request
     call = request.tool_call
     model: Any = {"type": "object"} if request.tool is None else request.tool.tool_call_schema
     name, arguments, is_valid = call["name"], call["args"], True
@@ -229,14 +295,14 @@ async def _decision(
         arguments,
         rule_for(policy, name, arguments),
         [answer, call["id"]],
-        lambda approved: history(call["args"] if approved == arguments else approved),
-        record if record.is_durable else None,
+        lambda approved: tried.history(call["args"] if approved == arguments else approved),
+        tried.record if tried.record.is_durable else None,
     )
     schema = None
     if isinstance(verdict.rule, Ask):
         if is_valid:
             schema = model if isinstance(model, dict) else model.model_json_schema()
-        elif (problem := await _validate(request, handler)) is not None:
+        elif (problem := await _validate(request, tried.handler)) is not None:
             return problem, arguments
     outcome = await decide(verdict, call["id"], schema)
     if outcome is None:

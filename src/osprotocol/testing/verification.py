@@ -38,10 +38,25 @@ class _Key(NamedTuple):
     spot: Spot
     path: str
 
+    @property
+    def is_from_workflow(self) -> bool:
+        """Whether the workflow's own code produces it."""
+        return self.of in ("call", "result")
+
+    @property
+    def is_visible(self) -> bool:
+        """Whether a difference in it shows outside the run."""
+        return self.is_from_workflow or self.of == "probe"
+
 
 class _Sample(NamedTuple):
     trial: Trial
     seen: dict[_Key, str]
+
+    @property
+    def repeated_steps(self) -> list[str]:
+        """The names of the steps that ran again after the crash."""
+        return list(dict.fromkeys(call.name for call in self.trial.notes.repeated.values()))
 
 
 class Verification:
@@ -177,37 +192,57 @@ class Verification:
     # ---------------------------------------------------------------- comparing
 
     async def _compare(self, plan: Plan) -> None:
+        """Run a trial, and find the cause of what differs: a lost variable, a repeated step, or else the workflow."""
         __tracebackhide__ = True
         sample = await self._try(plan)
         trial = sample.trial
-        names = dict.fromkeys(call.name for call in trial.notes.repeated.values())
         if trial.notes.mismatch is not None:
             raise AssertionError(f"{trial.notes.mismatch}, {_when(trial)}.{self._lost(plan)}")
-        if trial.is_void or (names and names.keys() <= self._unsafe.keys()):
+        differences = await self._unexplained(sample)
+        if differences and plan.loses_variables:
+            await self._check_lost_variables(sample, differences)
+        visible = [key for key in differences if key.is_visible]
+        if not visible:
             return
-        keys = await self._confirmed(sample)
-        is_flaky = not self._straight[0].trial.notes.failed.isdisjoint(trial.notes.repeated)
-        if is_flaky and any(key.of in ("call", "result") for key in keys):
-            return  # a step that fails now and then is free to do otherwise when it is repeated
-        if keys and plan.loses_variables:
-            kept = await self._try(plan._replace(loses_variables=False))
-            lost = [key for key in keys if kept.seen.get(key) != sample.seen.get(key)]
-            if lost:
-                raise AssertionError(f"{self._told(sample, lost[0])}, {_when(trial)}.{self._lost(plan)}")
-        keys = [key for key in keys if key.of in ("call", "result", "probe")]
-        if not keys:
-            return
-        for name in [name for name in names if name not in self._unsafe]:
-            alone = sample if len(names) == 1 else await self._try(plan._replace(only_repeats=name))
-            found = keys if alone is sample else [key for key in await self._confirmed(alone) if key.of != "outcome"]
-            place = next((call.place for call in alone.trial.notes.repeated.values() if call.name == name), None)
-            if found and place is not None:
-                key = next((key for key in found if key.of == "probe"), found[0])
-                told = self._told(alone, key, has_place=False)
-                doubt = "" if key.of == "probe" else ", or needs something that an earlier step left in memory"
-                self._unsafe[name] = f"{place}: step {name} is not safe to repeat{doubt}: {told}, {_when(alone.trial)}."
+        for name in sample.repeated_steps:
+            if name not in self._unsafe:
+                await self._check_repetition(name, sample, visible)
         if not self._unsafe:
-            raise AssertionError(f"{self._told(sample, keys[0])}, {_when(trial)}.")
+            raise AssertionError(f"{self._told(sample, visible[0])}, {_when(trial)}.")
+
+    async def _unexplained(self, sample: _Sample) -> list[_Key]:
+        """Return where a trial differs, unless a step that is known to be unsafe or flaky accounts for that."""
+        repeated = sample.repeated_steps
+        is_reported = bool(repeated) and all(name in self._unsafe for name in repeated)
+        if sample.trial.is_void or is_reported:
+            return []
+        differences = await self._confirmed(sample)
+        is_flaky = not self._straight[0].trial.notes.failed.isdisjoint(sample.trial.notes.repeated)
+        if is_flaky and any(key.is_from_workflow for key in differences):
+            return []  # a step that fails now and then is free to do otherwise when it is repeated
+        return differences
+
+    async def _check_lost_variables(self, sample: _Sample, differences: list[_Key]) -> None:
+        """Fail if a difference depends on whether the variables survive the crash."""
+        __tracebackhide__ = True
+        plan = sample.trial.plan
+        kept = await self._try(plan._replace(loses_variables=False))
+        for key in differences:
+            if kept.seen.get(key) != sample.seen.get(key):
+                raise AssertionError(f"{self._told(sample, key)}, {_when(sample.trial)}.{self._lost(plan)}")
+
+    async def _check_repetition(self, name: str, sample: _Sample, differences: list[_Key]) -> None:
+        """Note that a step is unsafe if repeating it alone makes a difference."""
+        if len(sample.repeated_steps) > 1:
+            sample = await self._try(sample.trial.plan._replace(only_repeats=name))
+            differences = [key for key in await self._confirmed(sample) if key.of != "outcome"]
+        place = next((call.place for call in sample.trial.notes.repeated.values() if call.name == name), None)
+        if not differences or place is None:
+            return
+        clearest = next((key for key in differences if key.of == "probe"), differences[0])
+        told = self._told(sample, clearest, has_place=False)
+        doubt = "" if clearest.of == "probe" else ", or needs something that an earlier step left in memory"
+        self._unsafe[name] = f"{place}: step {name} is not safe to repeat{doubt}: {told}, {_when(sample.trial)}."
 
     async def _confirmed(self, sample: _Sample) -> list[_Key]:
         """Where a trial differs from the straight runs every time."""
@@ -235,10 +270,10 @@ class Verification:
             is_other_order
             and not has_cause
             and sample.trial.stuck is None
-            and any(key.of in ("call", "result") for key in keys)
+            and any(key.is_from_workflow for key in keys)
         ):
             return []  # parallel steps ended in another order, and the code may go by that
-        is_visible = plan.loses_variables or any(key.of in ("call", "result", "probe") for key in keys)
+        is_visible = plan.loses_variables or any(key.is_visible for key in keys)
         return keys if is_visible else []
 
     def _told(self, sample: _Sample, key: _Key, *, has_place: bool = True) -> str:

@@ -255,11 +255,30 @@ class _Session:
         return left
 
     async def _run(self) -> Part:
-        earlier, results, hooks = [part.result for part in self._past], self._results, self._hooks
+        """Run Claude's process, and return a part that tells the next step how to continue."""
+        earlier = [part.result for part in self._past]
+        await self._run_process(earlier)
+        result = self._final_result(earlier)
+        part = self._part(result)
+        call = self._held(result)
+        self._check_approvals(call)
+        if result.deferred_tool_use is not None:
+            return self._defer(part, result.deferred_tool_use, call)
+        if not self._calls.queued:
+            return part
+        if self._calls.resumed and self._calls.resumed.is_open:
+            raise RuntimeError(f"Claude did not resume its call of {self._calls.resumed.tool}")
+        return replace(part, has_more=True, owes_prompt=self._has_prompt)
+
+    async def _run_process(self, earlier: list[ResultMessage]) -> None:
+        """Follow the process to its end, and count what it has spent even if it fails."""
+        results = self._results
         try:
             await self._follow()
-        except ProcessError as error:  # after an interrupted turn, the SDK does not make it a `ResultError`
-            if not (self._continues and results and results[-1].is_error):
+        except ProcessError as error:
+            # After an interrupted turn, the SDK does not make it a `ResultError`.
+            is_explained = self._continues and results and results[-1].is_error
+            if not is_explained:
                 raise
             if not self._is_last_turn:
                 known = error if isinstance(error, ResultError) else None
@@ -268,36 +287,45 @@ class _Session:
             self._sender.settle()
             self._usd, tokens = spent_in(results[-1], earlier, is_new=self._is_new) if results else (0, 0)
             current_step().spend(usd=self._usd, tokens=tokens)
-        if hooks.failure is not None:
-            raise hooks.failure
-        if not results:
+
+    def _final_result(self, earlier: list[ResultMessage]) -> ResultMessage:
+        """Return the result of the process, or raise the reason why it has none that counts."""
+        if self._hooks.failure is not None:
+            raise self._hooks.failure
+        if not self._results:
             raise RuntimeError("the session ended without a result")
         if self._is_last_turn:
-            raise session_error(added_up([*earlier, out_of_turns(results[-1])]), self._given)
-        part, call = self._part(results[-1]), self._held(results[-1])
-        held = part.result.deferred_tool_use
-        for one in self._calls.checked:
-            if one.is_held and not (one.is_waiting or one.record.fields["hooks"]):
-                warn(f"Claude has refused a call of {one.tool} itself, so nobody was asked about it", in_steps=True)
-        if call is None and (unasked := hooks.unasked()):
+            raise session_error(added_up([*earlier, out_of_turns(self._results[-1])]), self._given)
+        return self._results[-1]
+
+    def _check_approvals(self, stopped_for: Call | None) -> None:
+        """Check that Claude has stopped for a call that needs people, and has resumed the one that they decided."""
+        for call in self._calls.checked:
+            is_refused = call.is_held and not (call.is_waiting or call.record.fields["hooks"])
+            if is_refused:
+                warn(f"Claude has refused a call of {call.tool} itself, so nobody was asked about it", in_steps=True)
+        unasked = self._hooks.unasked()
+        if unasked and stopped_for is None:
             raise RuntimeError(f"Claude did not stop for the approval of {unasked[0].tool}, so the call has not run")
-        if hooks.decision is not None and self._calls.resumed not in self._calls.checked:
+        if self._hooks.decision is not None and self._calls.resumed not in self._calls.checked:
             raise RuntimeError("Claude did not resume the call that people have decided, so it has not run")
-        if held is None and self._calls.queued:
-            if self._calls.resumed and self._calls.resumed.is_open:
-                raise RuntimeError(f"Claude did not resume its call of {self._calls.resumed.tool}")
-            return replace(part, has_more=True, owes_prompt=self._has_prompt)
-        if held is None:
-            return part
-        if self._is_new and not (self._transcript.added or self._given.enable_file_checkpointing):
+
+    def _defer(self, part: Part, held: DeferredToolUse, call: Call | None) -> Part:
+        """Leave the session so that it can resume at a deferred call. Without a `call`, the user's hook deferred it."""
+        has_files = not self._is_new or self._transcript.added or self._given.enable_file_checkpointing
+        if not has_files:
             advice = "its files are not in the folder of this process; set CLAUDE_CONFIG_DIR instead of HOME"
             raise InvalidOptionError("ClaudeAgentOptions.env", f"the session cannot be continued, because {advice}")
         if call is None:
             self._transcript.write(type=FOR_CALLER, id=held.id)
             return replace(part, is_for_people=False)
         self._transcript.defer(call)
-        part.call, part.owes_prompt = [call.response, call.place], self._owes_prompt()
-        return replace(part, hook_answers=call.record.fields["hooks"])
+        return replace(
+            part,
+            call=[call.response, call.place],
+            owes_prompt=self._owes_prompt(),
+            hook_answers=call.record.fields["hooks"],
+        )
 
     def _part(self, result: ResultMessage) -> Part:
         return Part(result, self._transcript.added, self._turns.count, self._usd, directory=self._calls.directory)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from contextvars import ContextVar
 from itertools import takewhile
 from typing import Any
@@ -54,6 +54,16 @@ class GraphTranscript(Transcript):
         """Send what there is, since the graph was cancelled or has failed."""
         self.results += self._finished
         self.flush()
+
+    def add_result(self, result: ToolMessage, ref: tuple[str, str]) -> None:
+        """Hold a result back until the filters have seen it."""
+        self.expect(Call(result.tool_call_id, result.name or "", {}), ref)
+        self.results.append(result)
+
+    def replace_results(self, messages: Iterable[BaseMessage]) -> None:
+        """Take in what a filter has made of the results that are held back."""
+        by_call = {message.tool_call_id: message for message in messages if isinstance(message, ToolMessage)}
+        self.results = [by_call.get(result.tool_call_id, result) for result in self.results]
 
     def skip_results(self) -> None:
         """Do not send the results."""
@@ -123,26 +133,38 @@ class Sender(BaseCallbackHandler):
             ref: the name and key for a message that no step has written.
             is_sent: an earlier pass has sent it all.
         """
-        transcript, returned = self.transcript, [*messages_in(update)]
-        old = {one.id or id(one) for one in self._earlier}
-        answers = [one for one in returned if isinstance(one, AIMessage)]
-        last = [one for one in self._earlier if isinstance(one, AIMessage)][-1:]
-        for known in {one.id: one for one in (*last, *answers) if one.id in transcript.by_id}.values():
-            transcript.revise(transcript.by_id[known.id], said_in(known), is_sent=is_sent)
-        for one in returned:
-            if isinstance(one, RemoveMessage) and one.id in transcript.by_id and self._is_newest(one.id):
-                transcript.revise(transcript.by_id.pop(one.id), Said(), is_sent=is_sent)
-        new = [one for one in returned if (one.id or id(one)) not in old and one.id not in transcript.by_id]
-        changed = {one.tool_call_id: one for one in returned if isinstance(one, ToolMessage) and one.id in old}
-        transcript.results = [changed.get(one.tool_call_id, one) for one in transcript.results]
-        for one in new:
-            if isinstance(one, AIMessage):
-                self._add_answer(one, ref, is_sent=is_sent)
-            elif isinstance(one, ToolMessage):
-                transcript.expect(Call(one.tool_call_id, one.name or "", {}), ref)
-                transcript.results.append(one)
-        if any(isinstance(one, AIMessage) for one in new):
-            self.withdraw()
+        returned = [*messages_in(update)]
+        received = {_identity_of(message) for message in self._earlier}
+        self._revise_answers(returned, is_sent=is_sent)
+        self._remove_answers(returned, is_sent=is_sent)
+        self.transcript.replace_results(message for message in returned if message.id in received)
+        added = [message for message in returned if _identity_of(message) not in received]
+        self._add_messages(added, ref, is_sent=is_sent)
+
+    def _revise_answers(self, returned: list[BaseMessage], *, is_sent: bool) -> None:
+        """Update the answers that the stream has: those returned, and the newest, which may have changed in place."""
+        drafts = self.transcript.by_id
+        answers = _answers_in(self._earlier)[-1:] + _answers_in(returned)
+        latest_by_id = {answer.id: answer for answer in answers if answer.id in drafts}
+        for answer in latest_by_id.values():
+            self.transcript.revise(drafts[answer.id], said_in(answer), is_sent=is_sent)
+
+    def _remove_answers(self, returned: list[BaseMessage], *, is_sent: bool) -> None:
+        drafts = self.transcript.by_id
+        for message in returned:
+            is_taken_back = isinstance(message, RemoveMessage) and self._is_newest(message.id)
+            if is_taken_back and message.id in drafts:
+                self.transcript.revise(drafts.pop(message.id), Said(), is_sent=is_sent)
+
+    def _add_messages(self, added: list[BaseMessage], ref: tuple[str, str], *, is_sent: bool) -> None:
+        new = [message for message in added if message.id not in self.transcript.by_id]
+        for message in new:
+            if isinstance(message, AIMessage):
+                self._add_answer(message, ref, is_sent=is_sent)
+            elif isinstance(message, ToolMessage):
+                self.transcript.add_result(message, ref)
+        if _answers_in(new):
+            self.withdraw()  # the node has chosen among its drafts
 
     def _is_newest(self, id: str | None) -> bool:
         """Older messages are removed to shorten the prompt, and not to take them back."""
@@ -172,6 +194,14 @@ class Sender(BaseCallbackHandler):
 
     def tap_output_iter(self, run_id: Any, output: Iterator[Any]) -> Iterator[Any]:
         return output
+
+
+def _identity_of(message: BaseMessage) -> str | int:
+    return message.id or id(message)
+
+
+def _answers_in(messages: list[BaseMessage]) -> list[AIMessage]:
+    return [message for message in messages if isinstance(message, AIMessage)]
 
 
 def _depth() -> int:

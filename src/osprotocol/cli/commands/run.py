@@ -6,7 +6,7 @@ import json
 import os
 import shlex
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 import typer
 
@@ -39,6 +39,20 @@ _EXIT_CODE_BY_STATUS = {
     RunStatus.FAILED: ExitCode.FAILED,
     RunStatus.CANCELLED: ExitCode.CANCELLED,
 }
+
+
+class _Start(NamedTuple):
+    """The run that the command line asks for. It has a `queue` if ``--queue`` gives it one."""
+
+    target: str
+    workflow: Workflow[..., Any]
+    arguments: Arguments
+    queue: str | None
+
+    async def send(self, client: Client) -> Execution[Any]:
+        """Start it."""
+        args, kwargs = self.arguments
+        return await client.start(self.workflow, *args, **kwargs)
 
 
 @command("run")
@@ -113,6 +127,7 @@ async def run(
     if on_timeout not in ("fail", "cancel", "continue"):
         raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {on_timeout!r}")
     queues = chosen_queues(queue, "--queue") if queue else None
+    only_starts = detach or each is not None or session.is_remote
     options = RunOptions(
         timeout=Timeout(ms=duration(timeout, "--timeout"), on_timeout=on_timeout) if timeout else None,  # type: ignore[arg-type]
         retry=retry(retries) if retries else None,
@@ -120,42 +135,55 @@ async def run(
         idempotency_key=key,
         start_at=None if at is None else start_time(at, "--at"),
         expires=None if expires is None else start_time(expires, "--expires"),
-        queue=_queue_of_run(workflow, queues, only_starts=detach or each is not None or session.is_remote),
+        queue=_queue_of_run(workflow, queues, only_starts=only_starts),
     )
     scripted_answers = Answers(answers) if answers is not None else None
     workflow = workflow.with_options(options)
+    words = words or []
     if each is not None:
-        return await start_each(session, workflow, each, words or [], target)
-    args, kwargs = await input_from(session, workflow, schema, words or [])
+        return await start_each(session, workflow, each, words, target)
+    start = _Start(target, workflow, await input_from(session, workflow, schema, words), options.queue)
     if detach:
-        return await _detach(session, workflow, (args, kwargs), target)
-    is_worker, queues = not session.is_remote, None if session.is_remote else queues
-    display = Display() if quiet or session.json else (Bar() if session.interactive else Lines())
+        return await _detach(session, start)
+    return await _follow(session, start, queues, scripted_answers, wait=wait, quiet=quiet)
+
+
+async def _follow(
+    session: Session, start: _Start, queues: frozenset[str] | None, answers: Answers | None, *, wait: bool, quiet: bool
+) -> int:
+    """Start a run, and show it until it ends. Without a server, this process is a worker for `queues` meanwhile."""
+    is_worker = not session.is_remote
+    served = queues if is_worker else None
+    is_silent = quiet or session.json
+    display = _display_for(session, is_silent=is_silent)
     with (
         Interrupts(may_ask=session.interactive) as interrupts,
         BackgroundLogHandler() as background_log,
         display.opened(),
     ):
-        async with session.connect(worker=is_worker, create=True, purpose="one-off", queues=queues) as client:
-            execution = await client.start(workflow, *args, **kwargs)
+        async with session.connect(worker=is_worker, create=True, purpose="one-off", queues=served) as client:
+            execution = await start.send(client)
             background_log.follow(execution.id)
-            if not quiet and not session.json and is_worker:
-                await _report_other_runs(client, execution)
-                if options.queue is None and workflow.queue not in (queues or (DEFAULT_QUEUE,)):
-                    advice = f"to execute it here, add --queue {workflow.queue}"
-                    say(f"run {execution.id} is for the workers of queue {workflow.queue!r}; {advice}")
-            stuck = None if quiet or session.json else execution.snapshot.stuck
-            if stuck and (not is_worker or is_pause(stuck)):
-                say(f"run {execution.id} is waiting: {clean(stuck)}")
-            follower = Follower(session, client, execution, interrupts, display, target, scripted_answers, wait)
+            if not is_silent:
+                if is_worker:
+                    await _report_other_runs(client, execution)
+                    _report_other_queue(start, execution, served)
+                _report_wait(execution, is_worker=is_worker)
+            follower = Follower(session, client, execution, interrupts, display, start.target, answers, wait)
             try:
                 status = await follower.to_end()
             except DetachedError as detached:
                 if session.json:
                     write(to_json(execution.snapshot))
                 return detached.exit_code
-            await _print_result(session, workflow, execution)
+            await _print_result(session, start.workflow, execution)
             return _EXIT_CODE_BY_STATUS[status]
+
+
+def _display_for(session: Session, *, is_silent: bool) -> Display:
+    if is_silent:
+        return Display()
+    return Bar() if session.interactive else Lines()
 
 
 def _queue_of_run(workflow: Workflow[..., Any], queues: frozenset[str] | None, *, only_starts: bool) -> str | None:
@@ -200,18 +228,18 @@ async def input_from(
     return workflow.parameters.read(value)
 
 
-async def _detach(session: Session, workflow: Workflow[..., Any], arguments: Arguments, target: str) -> int:
+async def _detach(session: Session, start: _Start) -> int:
     async with session.connect(create=True) as client:
-        execution = await client.start(workflow, *arguments[0], **arguments[1])
+        execution = await start.send(client)
         snapshot = execution.snapshot
     session.write(snapshot, snapshot.id)
     if is_pause(snapshot.stuck):
         say(clean(snapshot.stuck))
     elif snapshot.stuck and not session.is_remote:
         problem, options = "has this workflow", ""
-        if (queue := workflow.run_options.queue or workflow.queue) != DEFAULT_QUEUE:
+        if (queue := start.workflow.run_options.queue or start.workflow.queue) != DEFAULT_QUEUE:
             problem, options = f"serves queue {queue!r}", f" --queue {queue}"
-        say(f"no running worker {problem}; start one with: osp worker {shlex.quote(clean(target))}{options}")
+        say(f"no running worker {problem}; start one with: osp worker {shlex.quote(clean(start.target))}{options}")
     return ExitCode.SUCCESS
 
 
@@ -228,6 +256,20 @@ async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:
         runs = f"{count}{'+' if in_progress.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
         advice = "with --key, a repeated command follows its earlier run instead"
         say(f"also continuing {runs} of this file until run {execution.id} ends; {advice}")
+
+
+def _report_other_queue(start: _Start, execution: Execution[Any], served: frozenset[str] | None) -> None:
+    """Print a notice if the workflow declares a queue that this process does not serve."""
+    declared = start.workflow.queue
+    if start.queue is None and declared not in (served or (DEFAULT_QUEUE,)):
+        say(f"run {execution.id} is for the workers of queue {declared!r}; to execute it here, add --queue {declared}")
+
+
+def _report_wait(execution: Execution[Any], *, is_worker: bool) -> None:
+    """Print why a new run does not begin. If this process is a worker, only a pause is worth a notice."""
+    stuck = execution.snapshot.stuck
+    if stuck and (not is_worker or is_pause(stuck)):
+        say(f"run {execution.id} is waiting: {clean(stuck)}")
 
 
 async def _print_result(session: Session, workflow: Workflow[..., Any], execution: Execution[Any]) -> None:

@@ -58,34 +58,49 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
         fully: whether to redact for a viewer.
         workflow: the run's workflow, whose schema marks the secrets in a result. Without it the whole result is masked.
     """
-    if fully and event._annexes and isinstance(event.data, dict):
+    if not fully:
+        return redact_model(event, fully=False)
+    if event._annexes and isinstance(event.data, dict):
         values = {name: _hide_marked(event, event.data[name]) for name in VALUE_FIELDS if name in event.data}
         event = event.model_copy(update={"data": event.data | values})
-    redacted = redact_model(event, fully=fully)
-    if not fully or not isinstance(redacted.data, dict):
+    redacted = redact_model(event, fully=True)
+    if not isinstance(redacted.data, dict):
         return redacted
-    data = dict(redacted.data)
-    if event.type == "run.started" and "input" in data:
-        data["input"] = redact(data["input"], fully=True, schema=_schemas(event.name)[0])
-    elif event.type == "run.continued" and "input" in data:
-        is_known = workflow in known_workflows()
-        data["input"] = redact(data["input"], fully=True, schema=_schemas(workflow)[0]) if is_known else MASK
-    elif event.type == "run.completed" and data.get("result") is not None:
-        is_known = workflow in known_workflows()
-        data["result"] = redact(data["result"], fully=True, schema=_schemas(workflow)[1]) if is_known else MASK
-    elif event.type in ("step.completed", "child.completed") and "result" in data:
-        data["result"] = _redact_outcome(data["result"], event.type.partition(".")[0], event.name)
-    elif event.type == "state.published" and "value" in data:
-        value = redact(data["value"], fully=True, schema=event.data.get("schema"))
-        (value,) = redact({event.name: value}, fully=True).values()
-        data = {**event.data, "value": value}  # a large value needs the schema again once it is loaded
-    elif event.type.startswith(("request.", "call.")):
-        data = _mask_request_values(data)
-    elif event.type == "step.failed":  # the parts of an exception have no declared types
-        data |= {name: MASK for name in ("args", "attributes", "fields", "own") if data.get(name)}
-    elif event.type == "patch.taken" and (event.name or "").startswith("osprotocol call"):
-        data = dict.fromkeys(data, MASK)  # the types of a tool's values, which declare their secrets, are unknown here
-    return redacted.model_copy(update={"data": data})
+    data = _redact_typed_values(event, redacted.data, workflow)
+    return redacted.model_copy(update={"data": _mask_untyped_values(event, data)})
+
+
+def _redact_typed_values(event: Event, data: dict[str, Any], workflow: str | None) -> dict[str, Any]:
+    """Redact the value in an event's data by its declared type."""
+    match event.type, data:
+        case "run.started", {"input": value}:
+            return data | {"input": redact(value, fully=True, schema=_schemas(event.name)[0])}
+        case "run.continued", {"input": value}:
+            return data | {"input": _redact_if_known(value, workflow, _schemas(workflow)[0])}
+        case "run.completed", {"result": value} if value is not None:
+            return data | {"result": _redact_if_known(value, workflow, _schemas(workflow)[1])}
+        case "step.completed" | "child.completed", {"result": value}:
+            return data | {"result": _redact_outcome(value, event.type.partition(".")[0], event.name)}
+        case "state.published", {"value": value}:
+            value = redact(value, fully=True, schema=event.data.get("schema"))
+            (value,) = redact({event.name: value}, fully=True).values()
+            return {**event.data, "value": value}  # a large value needs the schema again once it is loaded
+        case _:
+            return dict(data)
+
+
+def _redact_if_known(value: Any, workflow: str | None, schema: dict[str, Any] | None) -> Any:
+    return redact(value, fully=True, schema=schema) if workflow in known_workflows() else MASK
+
+
+def _mask_untyped_values(event: Event, data: dict[str, Any]) -> dict[str, Any]:
+    """Mask the values in an event's data whose types, which would declare their secrets, are unknown here."""
+    if event.type.startswith(("request.", "call.")):
+        return _mask_request_values(data)
+    if event.type == "step.failed":  # the parts of an exception
+        return data | {name: MASK for name in ("args", "attributes", "fields", "own") if data.get(name)}
+    is_tool_call = event.type == "patch.taken" and (event.name or "").startswith("osprotocol call")
+    return dict.fromkeys(data, MASK) if is_tool_call else data
 
 
 def redact_result(data: bytes, workflow: str) -> bytes:

@@ -18,6 +18,7 @@ from osprotocol._client.bulk import ACTION_BY_NAME, Selector
 from osprotocol._foundation import limits
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.events import BulkResult
 from osprotocol.protocol.http import BulkBody
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
@@ -74,6 +75,19 @@ class Found(NamedTuple):
     is_more: bool = False
 
 
+class _Question(NamedTuple):
+    """What is shown for confirmation.
+
+    Attributes:
+        known: marked runs that were retried before, and so are not among those `found`.
+        left: to how many marked runs the action does not apply.
+    """
+
+    found: Found
+    known: Sequence[RunSnapshot] = ()
+    left: int = 0
+
+
 def _order(form: FormData, moment: datetime) -> Order:
     action, reason = str(form.get("action", "")), str(form.get("reason", "")).strip()
     if action not in ACTIONS:
@@ -95,31 +109,58 @@ def _order(form: FormData, moment: datetime) -> Order:
 async def steer_many(request: Request, here: Here, who: Annotated[Principal, allow(Permission.STEER)]) -> HTMLResponse:
     """Do one thing to each marked run, or to each that matches a filter. What cannot be taken back is shown first."""
     form = await request.form(max_files=0, max_fields=2 * limits.PAGE_SIZE + 20)
-    order, engine = _order(form, now(request)), ScopedEngine(here.unscoped.engine, who)
-    marked, repeated, following = _ids(form, "run"), _ids(form, "again"), None
-    if order.matching:
-        chosen = selected(QueryParams(order.matching), now(request))
-        if not form.get("confirmed") and order.action in _ASKED:
-            found = await _count(here, chosen, order.action)
-            if found.number:
-                return await render(request, "runs_sure.html", order=order, found=found, known=(), left=0)
+    order = _order(form, now(request))
+    engine = ScopedEngine(here.unscoped.engine, who)
+    marked = _ids(form, "run")
+    chosen = selected(QueryParams(order.matching), now(request)) if order.matching else None
+
+    if not form.get("confirmed"):
+        if chosen is None:
+            question = await _question_about_marked(engine, marked, order.action)
+        else:
+            question = await _question_about_matching(here, chosen, order.action)
+        if question is not None:
+            return await render(request, "runs_sure.html", order=order, **question._asdict())
+
+    following = None
+    if chosen is not None:
         runs, following = await _portion(here, chosen, order.action, str(form.get("cursor", "")) or None)
         marked = [run.id for run in runs]
-    elif not form.get("confirmed"):
-        able = [run for run in (await engine.snapshots(marked)).values() if order.action in available_actions(run)]
-        known = [run for run in able if order.action == "retry" and run.successor is not None]
-        if able and (order.action == "cancel" or known or (order.action == "retry" and len(able) > 1)):
-            fresh = [run for run in able if run not in known]
-            found, left = Found(fresh, len(fresh)), len(marked) - len(able)
-            return await render(request, "runs_sure.html", order=order, found=found, known=known, left=left)
-
+    repeated = _ids(form, "again")
     body = BulkBody(action=order.action, reason=order.reason or None)
     with acting_as(who):
-        told = await steer_named(here, body, [*marked, *repeated], again=repeated)
-    run_by_id = await engine.snapshots([one.run_id for one in told])
-    results = [(one, run_by_id.get(one.run_id)) for one in sorted(told, key=lambda one: one.ok)]
+        outcomes = await steer_named(here, body, [*marked, *repeated], again=repeated)
+    return await _show_outcomes(request, engine, order, outcomes, following)
+
+
+async def _question_about_matching(here: ScopedState, chosen: Filter, action: Action) -> _Question | None:
+    if action not in _ASKED:
+        return None
+    found = await _count(here, chosen, action)
+    return _Question(found) if found.number else None
+
+
+async def _question_about_marked(engine: ScopedEngine, marked: list[str], action: Action) -> _Question | None:
+    able = [run for run in (await engine.snapshots(marked)).values() if action in available_actions(run)]
+    if action not in _ASKED or not able:
+        return None
+    known = []
+    if action == "retry":
+        known = [run for run in able if run.successor is not None]
+        if len(able) == 1 and not known:
+            return None  # the first retry of a single run needs no confirmation
+    fresh = [run for run in able if run not in known]
+    return _Question(Found(fresh, len(fresh)), known, left=len(marked) - len(able))
+
+
+async def _show_outcomes(
+    request: Request, engine: ScopedEngine, order: Order, outcomes: Sequence[BulkResult], following: str | None
+) -> HTMLResponse:
+    """Show what became of each run, rejections first. `following` is the cursor of the next portion."""
+    run_by_id = await engine.snapshots([outcome.run_id for outcome in outcomes])
+    results = [(outcome, run_by_id.get(outcome.run_id)) for outcome in sorted(outcomes, key=lambda outcome: outcome.ok)]
     words = order.so_far + Counter(
-        result_word(order.action, run) if one.ok and run else "refused" for one, run in reversed(results)
+        result_word(order.action, run) if outcome.ok and run else "refused" for outcome, run in reversed(results)
     )
     return await render(
         request,
