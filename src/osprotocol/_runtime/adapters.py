@@ -34,10 +34,11 @@ from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
-from osprotocol._runtime.operations.tool_calls import CALL, VERDICT, MarkerStorage, next_storage
+from osprotocol._runtime.operations.tool_calls import MarkerStorage, next_storage
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import STOPPED_TURN
 from osprotocol._runtime.shared_state import SharedState
+from osprotocol._runtime.stored.markers import WHOLE_RUN, AdapterPath, ToolCall, Verdict, parse_marker
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import decode, encode
@@ -134,11 +135,11 @@ class WorkflowRun:
 
     def has_call_records(self) -> bool:
         """Return whether the journal has the full record of any tool call."""
-        return any(name.startswith(CALL) for _, name in self._attempt.replay.patches)
+        return any(isinstance(parse_marker(name), ToolCall) for _, name in self._attempt.replay.patches)
 
     def has_verdict_records(self) -> bool:
         """Return whether it has a record that is only a verdict."""
-        return any(name.startswith(VERDICT) for _, name in self._attempt.replay.patches)
+        return any(isinstance(parse_marker(name), Verdict) for _, name in self._attempt.replay.patches)
 
     def local(self, kind: type[T]) -> T:
         """Return this pass's instance of a class in which an adapter keeps its state."""
@@ -409,7 +410,7 @@ class AgentHost:
 
     def takes_new_path(self, place: Any, *, is_recorded: bool) -> bool:
         """Return False if release 0.2.0 may have come to a place. The answer is the same in every pass."""
-        return self._numbering.takes_patch(f"osprotocol agents {digest_of_data(place)}", is_recorded=is_recorded)
+        return self._numbering.takes_patch(AdapterPath(digest_of_data(place)).name, is_recorded=is_recorded)
 
     def label(self, kind: str, content: Any, proposed: str) -> str:
         """Return the label that something had in earlier passes, or `proposed`. The task is now about its content."""
@@ -572,12 +573,12 @@ def storage_in_step(*identity: Any) -> CallStorage | None:
     """Return the storage of a call that some data identifies in the whole run; None outside a run."""
     digest = digest_of_arguments(*identity)
     attempt = executing_attempt.get()
-    return None if attempt is None else MarkerStorage(attempt, "1", f"{CALL} {digest}")
+    return None if attempt is None else MarkerStorage(attempt, WHOLE_RUN, ToolCall(digest))
 
 
 def storage_in_code(call: object, tool: str, arguments: Any, *, is_only_verdict: bool = False) -> CallStorage | None:
     """Return the storage of the next of equal calls that a workflow's own code makes here; None elsewhere."""
-    return next_storage(VERDICT if is_only_verdict else CALL, call, tool, arguments)
+    return next_storage(Verdict if is_only_verdict else ToolCall, call, tool, arguments)
 
 
 def digest_of_arguments(*arguments: Any) -> str:

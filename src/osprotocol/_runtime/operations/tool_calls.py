@@ -18,30 +18,30 @@ from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.hosting.hosted import hosting
 from osprotocol._runtime.operations.lookups import fetch_now
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.markers import ToolCall, Verdict
 from osprotocol._store.transaction import Operation
 from osprotocol._values.json import decode
 from osprotocol._values.large import expanded, needs_loading
 from osprotocol.workflow import OwnCode, running
 
-CALL, VERDICT = "osprotocol call", "osprotocol verdict"
 _GONE = "the run no longer runs here"
 
 
-class _Counts(Counter[tuple[str, str, str]]):
+class _Counts(Counter[tuple[str, type, str]]):
     """How often this pass has made each call."""
 
 
 class MarkerStorage:
     """The `CallStorage` of one call. It works in any thread."""
 
-    def __init__(self, attempt: Attempt, position: str, marker: str) -> None:
+    def __init__(self, attempt: Attempt, position: str, marker: ToolCall | Verdict) -> None:
         self._attempt = attempt
         self._position = position
         self._marker = marker
 
     def load(self) -> dict[str, Any]:
         """Return the stored fields."""
-        text = self._attempt.replay.patches.get((self._position, self._marker))
+        text = self._attempt.replay.patches.get((self._position, self._marker.name))
         if text is None:
             return {}
         if needs_loading(text):
@@ -62,9 +62,9 @@ class MarkerStorage:
 
     def _write(self, data: bytes, is_awaited: bool, done: Future[None]) -> None:
         out = self._attempt.out
-        if self._marker.startswith(CALL):
+        if isinstance(self._marker, ToolCall):
             out.require_format(SAFE_RECOVERY)
-        self._attempt.journal.take_patch(self._position, self._marker, out.storable(data), critical=is_awaited)
+        self._attempt.journal.mark(self._position, self._marker, out.storable(data), critical=is_awaited)
         if is_awaited:
             out.transact(lambda _: None, partial(self._on_commit, done))
 
@@ -94,7 +94,7 @@ class MarkerStorage:
         return done
 
 
-def next_storage(kind: str, call: object, tool: str, arguments: Any) -> MarkerStorage | None:
+def next_storage(kind: type[ToolCall | Verdict], call: object, tool: str, arguments: Any) -> MarkerStorage | None:
     """Count a call of the workflow's own code, and return its storage; None elsewhere."""
     attempt = executing_attempt.get()
     if attempt is None or attempt.claim.is_over or not isinstance(running.get(), OwnCode):
@@ -109,4 +109,4 @@ def next_storage(kind: str, call: object, tool: str, arguments: Any) -> MarkerSt
     digest = Arguments((call, tool, arguments), {}).digest
     counts = attempt.local(_Counts)
     counts[position, kind, digest] += 1
-    return MarkerStorage(attempt, position, f"{kind} {digest} {counts[position, kind, digest]}")
+    return MarkerStorage(attempt, position, kind(digest, counts[position, kind, digest]))
