@@ -133,12 +133,12 @@ class StepDefinition:
     is_task_kept: bool | None = None
 
     @functools.cached_property
-    def origin(self) -> str:
-        """Digests of the function's name and package; empty if they do not tell it from others, as for a closure."""
+    def origin(self) -> tuple[str, str] | None:
+        """Digests of the function's name and package; None if they do not tell it from others, as for a closure."""
         if not is_unique(self.function):
-            return ""
+            return None
         name, package = origin_of(self.function)
-        return f"{crc32(name.encode()):08x}/{crc32(package.encode()):08x}"
+        return f"{crc32(name.encode()):08x}", f"{crc32(package.encode()):08x}"
 
     @functools.cached_property
     def parameters(self) -> ParameterNames:

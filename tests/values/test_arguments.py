@@ -24,6 +24,7 @@ from pydantic import BaseModel, ConfigDict, PrivateAttr
 from osprotocol import Retry, step, testing, workflow
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.compat import old_digests
+from osprotocol._runtime.stored.fingerprints import Fingerprint
 from osprotocol._values.identity.copies import Copier
 from osprotocol.errors import RunFailedError
 
@@ -142,7 +143,7 @@ async def test_what_a_step_changes_stays_in_that_try(make, change, read):
 
 @of_each_kind
 def test_a_record_of_the_second_release_is_the_same_call(make, change, read):
-    assert Arguments((make(1),), {}).differing(old_digests.arguments_digest((make(1),), {})) is None
+    assert Arguments((make(1),), {}).differing(Fingerprint(old_digests.arguments_digest((make(1),), {}))) is None
 
 
 def test_a_copy_keeps_shared_parts_and_cycles():

@@ -16,7 +16,7 @@ import pytest
 from osprotocol import testing
 from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
-from osprotocol._runtime.records import MARK
+from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests
 from osprotocol._values.tagged.data import class_named
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
@@ -61,7 +61,7 @@ def test_a_frame_matches_the_digest_that_a_release_gave_it_under_pandas_2(gap):
         cells = pd.DataFrame({0: pd.Series([text, gap], dtype=dtype), 1: TIMES.as_unit(unit)})
         return (cells.set_axis(pd.Index(["name", "at"], dtype=dtype), axis=1),)
 
-    recorded = Arguments(frame("a", object, "ns"), {}).released.digest + MARK
+    recorded = Fingerprint(Arguments(frame("a", object, "ns"), {}).released.digest, identity=IdentityDigests())
     assert [Arguments(frame(one, "str", "us"), {}).differing(recorded) is None for one in "ab"] == [True, False]
 
 

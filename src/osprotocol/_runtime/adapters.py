@@ -278,14 +278,14 @@ class PastOperation:
 
     def has_arguments(self, *arguments: Any) -> bool:
         """Return whether a step was called with these arguments."""
-        return Arguments(arguments, {}).differing(self._record.digest or "") is None
+        return Arguments(arguments, {}).differing(self._record.fingerprint) is None
 
     def adopt_request(self, prompt: str, payload: Any) -> bool:
         """Return whether a request has asked exactly this. If so, it replays under any rules from now on."""
         question = Arguments((prompt, payload), {})
-        if question.differing((self._record.digest or "").partition(".")[0]) is not None:
+        if question.differing(self._record.fingerprint) is not None:
             return False
-        self._record.accepted.add((self._record.name, question.digest))
+        self._record.accept(self._record.name, question.digest)
         return True
 
     @property

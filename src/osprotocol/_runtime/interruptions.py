@@ -13,7 +13,6 @@ from osprotocol._definition.code_version import version_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind, groups_around
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.marks import take_marks
 from osprotocol._runtime.records import Recorded
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import _prices
@@ -48,9 +47,8 @@ def calls_in(event: Event, code: str | None) -> Iterator[Recorded]:
     calls = map(RunningCall._make, decode(event.digest or "[]"))
     named = (RunningCall(one["key"], one["name"], None, None, code) for one in decode(event.value)["steps"])
     for one in calls if event.digest else named:
-        digest, marks = take_marks(one.digest, {}) if one.digest else (None, "")
         begun = event._replace(position=one.position, name=one.name, digest=None, value=None)
-        yield Recorded("step", one.name, digest, code, begun, key=one.key, marks=marks, edition=one.edition)
+        yield Recorded("step", one.name, one.digest, code, one.edition, begun=begun, key=one.key)
 
 
 class Crash(NamedTuple):
@@ -93,6 +91,6 @@ def crash_at(
 def entries_for(interrupted: Iterable[Recorded], crashes: Iterable[Crash]) -> Iterator[c.Entry]:
     """Yield the events that pass both on to a retry. They show no step, and that of a crash has its edition as name."""
     empty = c.Entry(STEPS_RUNNING, value='{"steps":[]}')
-    if calls := [RunningCall(one.position, one.name, one.marked_digest, one.key, one.edition) for one in interrupted]:
+    if calls := [RunningCall(one.position, one.name, one.stored_digest, one.key, one.edition) for one in interrupted]:
         yield empty._replace(digest=digest_for(calls))
     yield from (empty._replace(name=one.editions[-1]) for one in crashes)

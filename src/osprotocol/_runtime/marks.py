@@ -1,20 +1,15 @@
-"""What a journal keeps to tell equal operations of one `ctx.host` apart: who asked for each, and about what.
-
-Marks follow the digest in the records of steps. A step carries its own, those of the operations around it, and those of
-operations before it that have no record. No release up to 62416b8 wrote any.
-"""
+"""What tells equal operations of one `ctx.host` apart: the digests of their subjects, and an index of their twins."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from hashlib import sha256
 from typing import Any, NamedTuple, TypeAlias
 
+from osprotocol._runtime.stored.fingerprints import Twin
 from osprotocol._values.identity.content import Content, as_json
 
-SEPARATOR = "@"
-LOST = f"{SEPARATOR}lost"
-"""Follows the digest of a step or child run that ended after another branch had won its race."""
 _CHARACTERS = 10
 _DAYS = "Monday Tuesday Wednesday Thursday Friday Saturday Sunday"
 _MONTHS = "January February March April May June July August September October November December"
@@ -28,7 +23,7 @@ _DAY_OF_MONTH = re.compile(rb"\0\.? +\d\d?(?:st|nd|rd|th)?(?:,? \d{4})?\b")
 
 
 def short_digest(data: bytes) -> str:
-    """What a mark keeps of a text."""
+    """What a `Twin` keeps of a text."""
     return sha256(data).hexdigest()[:_CHARACTERS]
 
 
@@ -58,46 +53,11 @@ def subject_of(content: Any, reader: Content | None = None) -> Subject:
     return Subject(short_digest(text), short_digest(timeless), clocks > 0)
 
 
-class Mark(NamedTuple):
-    """One of several equal operations.
-
-    Attributes:
-        kind: digest of what they have in common.
-        label: what tells it from the others in positions and keys.
-        task: of the `Lineage` that asked for it.
-        kin: likewise.
-        birth: likewise.
-        turn: the how-manieth of this kind it was in that lineage, from 1.
-        exact: see `Subject`.
-        timeless: likewise.
-        count_so_far: how many of its kind had been asked for when it was stored.
-    """
-
-    kind: str
-    label: str
-    task: str
-    kin: str
-    birth: str
-    turn: str
-    exact: str
-    timeless: str
-    count_so_far: str = ""
-
-    @property
-    def text(self) -> str:
-        """As it follows a digest."""
-        return SEPARATOR + ",".join(self)
-
-
-Marks: TypeAlias = dict[str, dict[str, Mark]]
+TwinIndex: TypeAlias = dict[str, dict[str, Twin]]
 """By kind and label."""
 
 
-def take_marks(digest: str, into: Marks) -> tuple[str, str]:
-    """The digest of a record and the text of its marks, which are added to the known ones."""
-    own, *texts = digest.split(SEPARATOR)
-    for text in texts:
-        parts = text.split(",")
-        if len(parts) == len(Mark._fields):
-            into.setdefault(parts[0], {})[parts[1]] = Mark(*parts)
-    return own, digest[len(own) :]
+def index_twins(twins: Iterable[Twin], into: TwinIndex) -> None:
+    """Add twins to an index. A newer one replaces the one with its kind and label."""
+    for twin in twins:
+        into.setdefault(twin.kind, {})[twin.label] = twin

@@ -3,29 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import is_beside
 from osprotocol._lifecycle.state import START_STEP, Event
+from osprotocol._runtime.stored.fingerprints import (
+    Fingerprint,
+    parse_details,
+    parse_fingerprint,
+    split_digest,
+    with_details,
+)
 from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError, StepCrashedError, StepTimedOutError
 from osprotocol.protocol.events import STEPS_RUNNING
 
-WHOLE = 16
-"""So many characters of a digest are of all arguments."""
-MARK = "~"
-"""Ends the digests of a step's arguments, and begins those of its `Identity`. No release up to 62416b8 wrote it."""
 CUT_OFF = "cutOff"
 """The field in which the failure of a step says whether its last try was cut off."""
 _CUT_OFF_CODES = (StepTimedOutError.code, StepCrashedError.code)
 """The errors that stand for that field in the records of releases up to 0.4.0."""
 _PROMPT_CHARACTERS = 80
+_NOTHING: frozenset[Any] = frozenset()
 _CALLS = ("step", "child")
 """Kinds of records that are reusable at any position."""
 _OLD = -1
-"""The size of a digest without a `MARK`."""
+"""Stands for the size of the parts in a fingerprint of a release up to 62416b8."""
 
 
 class Previous(NamedTuple):
@@ -35,51 +38,81 @@ class Previous(NamedTuple):
     how: Literal["retry", "again", "fork"]
 
 
-@dataclass(slots=True)
 class Recorded:
     """The journal's records of one operation.
 
     Attributes:
+        digest: the text of its `fingerprint`; the duration of a sleep; the key of a draw.
+        fingerprint: which call it is of. It is empty if there is no digest.
+        details: how that call was made.
         code: the code version that started it; None if that was not recorded.
         begun: the newest record of its start: intent, retry, sleep, request or child.
         retries: failed tries of a step so far.
         completed: the record of its outcome.
         key: the idempotency key of a step, if it is not derived from its position.
         accepted: the other names and digests for which a person has accepted it.
-        marks: the text that follows its digest; see `marks.py`.
         format: the newest that the worker knew which wrote its last record; the first if it was inherited.
         edition: as `code`, and also differs after an edit that keeps a workflow's version.
         borrowed: the record of another call, whose outcome a person has accepted for it in a retry.
         is_unverified: it is a late result of a release up to 0.4.0, which also stored those of steps that gave up.
     """
 
-    kind: str
-    name: str | None
-    digest: str | None
-    code: str | None = None
-    begun: Event | None = None
-    retries: int = 0
-    completed: Event | None = None
-    key: str | None = None
-    accepted: set[tuple[str | None, str | None]] = field(default_factory=set)
-    marks: str = ""
-    format: int = FIRST_FORMAT
-    edition: str | None = None
-    borrowed: Recorded | None = None
-    is_unverified: bool = False
+    __slots__ = (
+        "_details_text", "accepted", "begun", "borrowed", "code", "completed", "details", "digest", "edition",
+        "fingerprint", "format", "is_unverified", "key", "kind", "name", "retries",
+    )  # fmt: skip
+
+    def __init__(
+        self,
+        kind: str,
+        name: str | None,
+        stored_digest: str | None,
+        code: str | None = None,
+        edition: str | None = None,
+        *,
+        begun: Event | None = None,
+        key: str | None = None,
+    ) -> None:
+        self.kind = kind
+        self.name = name
+        digest, self._details_text = split_digest(stored_digest or "")
+        self.digest = None if stored_digest is None else digest
+        self.fingerprint = parse_fingerprint(digest, self.is_start)
+        self.details = parse_details(self._details_text)
+        self.code = code
+        self.edition = edition
+        self.begun = begun
+        self.key = key
+        self.completed: Event | None = None
+        self.retries = 0
+        self.accepted: frozenset[tuple[str | None, str | None]] = _NOTHING
+        self.format = FIRST_FORMAT
+        self.borrowed: Recorded | None = None
+        self.is_unverified = False
 
     @property
-    def marked_digest(self) -> str | None:
-        """Its digest as a record has it."""
-        return self.digest and self.digest + self.marks
+    def stored_digest(self) -> str | None:
+        """Its digest and details as the journal has them, for a record that copies it."""
+        return self.digest and self.digest + self._details_text
 
-    def add_marks(self, marks: str) -> None:
-        """Let the record that reuses it carry further marks."""
-        self.marks += marks
+    def take_details_of(self, newer: Recorded) -> None:
+        """Replace its details with those of a newer record of the same operation, if that has any."""
+        if newer._details_text:
+            self._details_text = newer._details_text
+            self.details = newer.details
+
+    def set_draws(self, checksum: str) -> None:
+        """Give it the checksum of the draws that the code has seen, for the record that reuses it."""
+        self.details = self.details._replace(draws=checksum)
+        self._details_text = with_details(None, self.details)
+
+    def accept(self, name: str | None, digest: str | None) -> None:
+        """Note that a person has accepted it for another call."""
+        self.accepted |= {(name, digest)}
 
     def note_reuse_of(self, earlier: Recorded) -> None:
         """Set `borrowed` if the record whose outcome it has got had other arguments."""
-        if (earlier.digest or "")[:WHOLE] != (self.digest or "")[:WHOLE]:
+        if earlier.fingerprint.arguments != self.fingerprint.arguments:
             self.borrowed = earlier
 
     def set_value(self, text: str) -> None:
@@ -99,9 +132,24 @@ class Recorded:
         return self.last.position or ""
 
     @property
+    def is_start(self) -> bool:
+        """Whether it is a `ctx.start`, which the journal has as a step."""
+        return self.kind == "step" and (self.name or "").startswith(START_STEP)
+
+    @property
+    def is_call(self) -> bool:
+        """Whether it is a step or a child run, and so may have an effect."""
+        return self.kind in _CALLS
+
+    @property
+    def has_old_digest(self) -> bool:
+        """For a step or child run, whether a release up to 62416b8 wrote it, which digested only JSON."""
+        return self.fingerprint.identity is None
+
+    @property
     def run_id(self) -> str | None:
         """The run that it has started, if it is a `ctx.run` or a `ctx.start`."""
-        if self.kind != "child" and not (self.kind == "step" and (self.name or "").startswith(START_STEP)):
+        if self.kind != "child" and not self.is_start:
             return None
         if self.begun is not None:
             return str(decode(self.begun.value)["runId"])
@@ -217,7 +265,7 @@ class ReusableRecords:
         """Make a record reusable."""
         self.by_id[id(recorded)] = recorded
         if recorded.kind == "step":
-            self._sizes[_size_of(recorded.digest)] = None
+            self._sizes[_size_of(recorded.fingerprint)] = None
         for key in _keys_of(recorded):
             self._index.setdefault(key, {})[id(recorded)] = recorded
 
@@ -259,21 +307,22 @@ class ReusableRecords:
 
     def with_arguments(self, name: str, whole: str, kind: str = "step") -> Iterable[Recorded]:
         """Return the calls whose arguments have this digest, whatever else differs."""
-        return self._under(kind, name, whole, WHOLE)
+        return self._under(kind, name, "arguments", whole)
 
-    def with_other_parts(self, name: str, digest: str) -> Iterator[Recorded]:
+    def with_other_parts(self, name: str, fingerprint: Fingerprint) -> Iterator[Recorded]:
         """Yield the steps whose arguments have more or fewer parts, or an earlier release's digest."""
-        for size in sorted(self._sizes.keys() - {_size_of(digest)}):
+        for size in sorted(self._sizes.keys() - {_size_of(fingerprint)}):
             yield from self._under("step", name, size)
 
-    def take_for(self, event: Event) -> Recorded | None:
+    def take_for(self, event: Event, digest: str | None) -> Recorded | None:
         """Remove and return the record that an event has reused. Equal requests differ by their answers."""
         kind, position = event.type.partition(".")[0], event.position or ""
-        answers = self._under(kind, event.name, event.digest) if kind == "request" else ()
-        same = [one for one in answers if one.last.value == event.value]
+        answers = self._under(kind, event.name, digest) if kind == "request" else ()
+        same = [answer for answer in answers if answer.last.value == event.value]
         if not same:
-            return self.take(position, kind, event.name, event.digest)
-        self.remove(found := next((one for one in same if one.position == position), same[0]))
+            return self.take(position, kind, event.name, digest)
+        found = next((answer for answer in same if answer.position == position), same[0])
+        self.remove(found)
         return found
 
     def take(
@@ -293,26 +342,38 @@ class ReusableRecords:
             digest: of the call.
             is_same: whether a record of that kind, name and position is the same call; by default, by digest.
         """
-        alike = self._index.get((kind, name, digest)) or {}
-        if not alike and kind in _CALLS:  # a record of an earlier release has the digest of the arguments alone
-            whole = (digest or "")[:WHOLE]
-            same = self.with_arguments(name or "", whole) if kind == "step" else self._under(kind, name, whole)
-            alike = {id(one): one for one in same if MARK not in (one.digest or "")}
-        here = [one for one in self.at(position) if (one.kind, one.name) == (kind, name)]
-        found = next((one for one in here if (id(one) in alike if is_same is None else is_same(one))), None)
-        if found is None and (kind in _CALLS or (kind == "value" and digest)):
-            found = next(iter(alike.values()), None)
+        equal = self._equal(kind, name, digest)
+        here = (record for record in self.at(position) if (record.kind, record.name) == (kind, name))
+        found = next(filter(is_same or (lambda record: id(record) in equal), here), None)
+        is_counted_draw = kind == "value" and bool(digest)
+        may_have_moved = kind in _CALLS or is_counted_draw
+        if found is None and may_have_moved:
+            found = next(iter(equal.values()), None)
         if found is not None:
             self.remove(found)
         return found
 
+    def _equal(self, kind: str, name: str | None, digest: str | None) -> dict[int, Recorded]:
+        """Return the records with a digest, by id. Those of an earlier release have only that of the arguments."""
+        equal = self._index.get((kind, name, digest), {})
+        if equal or kind not in _CALLS:
+            return equal
+        whole = parse_fingerprint(digest or "").arguments
+        same = self.with_arguments(name or "", whole) if kind == "step" else self._under(kind, name, whole)
+        return {id(record): record for record in same if record.has_old_digest}
 
-def _size_of(digest: str | None) -> int:
-    return (digest or "").find(MARK)
+
+def _size_of(fingerprint: Fingerprint) -> int:
+    return _OLD if fingerprint.identity is None else len(fingerprint.parts)
 
 
-def _keys_of(recorded: Recorded) -> set[Hashable]:
-    kind, name, digest = recorded.kind, recorded.name, recorded.digest
-    by_arguments = (kind, name, (digest or "")[:WHOLE], WHOLE), (kind, name, _size_of(digest))
-    keys: set[Hashable] = {(recorded.position,), (kind, name), (kind, name, digest)}
-    return keys.union(by_arguments if kind in _CALLS else (), [(STEPS_RUNNING, name)] * recorded.is_interrupted)
+def _keys_of(recorded: Recorded) -> list[Hashable]:
+    """Return the keys under which the pool indexes a record."""
+    operation = recorded.kind, recorded.name
+    keys: list[Hashable] = [(recorded.position,), operation, (*operation, recorded.digest)]
+    if recorded.is_call:
+        keys.append((*operation, "arguments", recorded.fingerprint.arguments))
+        keys.append((*operation, _size_of(recorded.fingerprint)))
+    if recorded.is_interrupted:
+        keys.append((STEPS_RUNNING, recorded.name))
+    return keys

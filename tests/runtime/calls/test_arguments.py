@@ -9,6 +9,7 @@ import pytest
 from pydantic import BaseModel, SecretStr
 
 from osprotocol._runtime.calls.arguments import Arguments, named, shown
+from osprotocol._runtime.stored.fingerprints import Fingerprint
 
 
 class Item(BaseModel):
@@ -46,7 +47,7 @@ _CART = Cart(items=[Item(price=1), Item(price=2)], owner="ann")
 
 def _differing(before: tuple[Any, ...], now: tuple[Any, ...]) -> dict[str, Any] | None:
     recorded = Arguments(before, {})
-    return Arguments(now, {}).differing(recorded.digest + recorded.parts())
+    return Arguments(now, {}).differing(Fingerprint(recorded.digest, recorded.parts()))
 
 
 @pytest.mark.parametrize(

@@ -376,7 +376,7 @@ def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
 
 def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
     if (begun := one.begun) is not None:
-        started = c.Entry("step.started", one.position, one.name, one.marked_digest, value=begun.value)
+        started = c.Entry("step.started", one.position, one.name, one.stored_digest, value=begun.value)
         if one.kind != "step":
             yield begun.number, started._replace(type=begun.type, name=begun.name, started_at=begun.started_at)
         elif one.run_id is not None:
@@ -388,7 +388,7 @@ def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
         # With a start time: a record without one means that an outcome was reused.
         started_at = last.started_at or last.at
         outcome = c.Entry(
-            last.type, last.position, last.name, one.marked_digest, started_at, last.value, last.at, last.title
+            last.type, last.position, last.name, one.stored_digest, started_at, last.value, last.at, last.title
         )
         yield last.number, outcome
         for name, digest in one.accepted:

@@ -21,7 +21,7 @@ from pydantic_core import to_json
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.compat import old_digests
-from osprotocol._runtime.records import MARK, WHOLE
+from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, pack_parts, unpack_parts
 from osprotocol._text.titles import Title
 from osprotocol._values.identity.bulk_content import WholeContent
 from osprotocol._values.identity.content import as_json, plain
@@ -38,7 +38,6 @@ from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets, secrets_of_type
 from osprotocol.errors import InvalidValueError
 
-_NAME, _PART = 5, 11
 _PARTS = 40
 """Arguments with more parts are compared as a whole only."""
 _COUNT = "their number"
@@ -74,7 +73,7 @@ class Arguments:
         else:
             odd = args and any(type(arg) is str and not arg.isascii() for arg in args)
             data = b"*" + (as_json(args) if odd else to_json(args))
-        self.digest = sha256(data).hexdigest()[:WHOLE]
+        self.digest = sha256(data).hexdigest()[:ARGUMENTS_LENGTH]
 
     def _read(self, content: WholeContent) -> bytes:
         self.content = content
@@ -93,7 +92,7 @@ class Arguments:
         parts = _digests(self._plain or _by_name(self.args, {}))
         if parts.keys() <= {"0", _COUNT} or len(parts) > _PARTS:
             return ""
-        return "".join(name + value for name, value in sorted(parts.values()))
+        return pack_parts(parts.values())
 
     @property
     def data(self) -> tuple[Sequence[Any], dict[str, Any]]:
@@ -124,16 +123,16 @@ class Arguments:
             self._former = [Arguments(self.args, self.kwargs, one) for one in readers]
         yield from self._former
 
-    def may_have_had(self, recorded: str) -> bool:
+    def may_have_had(self, recorded: Fingerprint) -> bool:
         """Whether release 0.2.0 may have given them this digest, with other versions of libraries."""
         if not self.is_restated:
             return False
-        known, now, old = (_known_parts(one) for one in (recorded[WHOLE:], self.parts(), self.released.parts()))
+        known, now, old = map(unpack_parts, (recorded.parts, self.parts(), self.released.parts()))
         return all(known.get(name, value) == value for name, value in now.items() & old.items())
 
     @property
     def old_digests(self) -> tuple[str, str]:
-        """The digests that the two releases before `MARK` gave them."""
+        """The digests that the releases 62416b8 and 376b92e gave them."""
         if self._old is None:
             digest = partial(old_digests.arguments_digest, self.args, self.kwargs)
             self._old = (self.digest, self.digest) if self.content is None else (digest(), digest(first=True))
@@ -146,38 +145,40 @@ class Arguments:
 
     @property
     def has_data_without_json(self) -> bool:
-        """Whether they have data that the releases before `MARK` knew by its class alone, such as an array."""
+        """Whether they have data that the releases up to 62416b8 knew by its class alone, such as an array."""
         if self.content is None:
             return False
         hidden: list[Any] = []
         old_digests.plain([self.args, self.kwargs], hidden=hidden)
         return any(kind_of(one) not in LIVE for one in hidden)
 
-    def differing(self, recorded: str | None) -> dict[str, Any] | None:
+    def differing(self, recorded: Fingerprint) -> dict[str, Any] | None:
         """Those parts, with their values, that are not as they were recorded; None if it is the same call.
 
         A part that only the record has belongs to a field that is gone. One that only the code has is a new field, if
         it stands at its default. Where only the whole was recorded, all parts may differ.
         """
-        if recorded is None or recorded[:WHOLE] == self.digest:
+        if recorded.arguments == self.digest:
             return None
-        if self.is_restated and any(one.differing(recorded) is None for one in self._as_released()):
+        if self.is_restated and any(released.differing(recorded) is None for released in self._as_released()):
             return None
-        recorded, mark, _ = recorded.partition(MARK)
-        given = _by_name(self.args, self.kwargs)
-        found = self._differing_parts(recorded, self._plain or given)
-        if found is None or mark or self.content is None:
-            return found
-        # The items of an iterator were part of such a digest.
-        if (
-            any(issubclass(type(live), Iterator) for _, live in self.content.live)
-            or recorded[:WHOLE] in self.old_digests
-        ):
-            return None
-        return self._differing_parts(recorded, {name: old_digests.plain(one) for name, one in given.items()})
+        found = self._differing_parts(recorded, self._plain or _by_name(self.args, self.kwargs))
+        may_be_old = recorded.identity is None
+        if found is not None and may_be_old and self.content is not None:
+            return self._differing_from_old(recorded, self.content)
+        return found
 
-    def _differing_parts(self, recorded: str, content: dict[Any, Any]) -> dict[str, Any] | None:
-        known = _known_parts(recorded[WHOLE:])
+    def _differing_from_old(self, recorded: Fingerprint, content: WholeContent) -> dict[str, Any] | None:
+        """Compare them as the releases up to 62416b8 read them."""
+        if any(issubclass(type(live), Iterator) for _, live in content.live):
+            return None  # its items were part of such a digest, and are not read today
+        if recorded.arguments in self.old_digests:
+            return None
+        given = _by_name(self.args, self.kwargs)
+        return self._differing_parts(recorded, {name: old_digests.plain(value) for name, value in given.items()})
+
+    def _differing_parts(self, recorded: Fingerprint, content: dict[Any, Any]) -> dict[str, Any] | None:
+        known = unpack_parts(recorded.parts)
         now = _digests(content) if known else {}
         if not known or len(now) > _PARTS:
             return shown(self.args, self.kwargs)
@@ -188,9 +189,9 @@ class Arguments:
         return {path: _at(path, values) for path in found}
 
 
-def count_in(recorded: str) -> int | None:
+def count_in(recorded: Fingerprint) -> int | None:
     """How many arguments a recorded call had; None if its digest has no parts."""
-    count = _known_parts(recorded[WHOLE:]).get(_name_of(_COUNT))
+    count = unpack_parts(recorded.parts).get(_name_of(_COUNT))
     return None if count is None else int(count, 16)
 
 
@@ -199,9 +200,9 @@ def part_of(scalar: Any) -> str:
     return _digests({0: scalar})["0"][1]
 
 
-def is_argument_in(recorded: str, slot: str, value: Any, data: Any) -> bool | None:
+def is_argument_in(recorded: Fingerprint, slot: str, value: Any, data: Any) -> bool | None:
     """Whether the parts of a digest have a value, with this `data`, at an index or keyword; None if they have none."""
-    known, now = _known_parts(recorded[WHOLE:]), _digests({slot: data})
+    known, now = unpack_parts(recorded.parts), _digests({slot: data})
     del now[_COUNT]
     if not any(name in known for name, _ in now.values()):
         return None
@@ -232,11 +233,6 @@ def _former_paths(path: str, classes: set[tuple[str, type]]) -> Iterator[str]:
 
 def _name_of(path: str) -> str:
     return f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}"
-
-
-def _known_parts(text: str) -> dict[str, str]:
-    text = text.partition(MARK)[0]
-    return {text[at : at + _NAME]: text[at + _NAME : at + _PART] for at in range(0, len(text), _PART)}
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:

@@ -13,7 +13,7 @@ from itertools import chain, filterfalse, islice
 
 from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
 from osprotocol._runtime.calls.by_name import with_equal_scalars
-from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall, mark_in
+from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
 from osprotocol._runtime.calls.edits import Edit, edit_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.calls.mismatch import (
@@ -30,8 +30,9 @@ from osprotocol._runtime.calls.mismatch import (
     uncertain_call_request,
 )
 from osprotocol._runtime.calls.run_inputs import is_same_input
-from osprotocol._runtime.records import WHOLE, Recorded, ReusableRecords
+from osprotocol._runtime.records import Recorded, ReusableRecords
 from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.stored.fingerprints import parse_fingerprint
 from osprotocol._values.json import digest as digest_of
 from osprotocol.errors import InvalidValueError
 
@@ -180,7 +181,7 @@ class Matcher:
         if not has_failed and (found is None or found.likeness is Likeness.CHANGED):
             others = (
                 reusable.with_arguments(name, identity.arguments.digest),
-                reusable.with_other_parts(name, identity.digest),
+                reusable.with_other_parts(name, identity.fingerprint),
                 reusable if identity.arguments.is_restated else (),  # an old digest of them may be any
             )
             found = _best_match(chain(reusable.at(position), *others), call)
@@ -217,7 +218,7 @@ class Matcher:
         reusable = self._replay.reusable
         found = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
         if found is None:
-            others = reusable.with_arguments(call.name, (call.digest or "")[:WHOLE], call.kind)
+            others = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
             others = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else others
             found = next(filter(call.can_reuse, chain(others, self._edited_runs(call))), None)
             if found is not None:
@@ -262,7 +263,7 @@ class Matcher:
             compared = {name: value for name, value in call.by_name().items() if not covers(ignored, name)}
             close = with_equal_scalars(compared, replay.reusable.with_name(call.kind, call.name))
             others = filter(_may_have_effect, chain(here, close))
-            unproven = (one for one in here if not mark_in(one) and call.changed(one) is None)
+            unproven = (one for one in here if one.details.names is None and call.changed(one) is None)
             if found := next(chain(filter(call.ignores_changes, others), unproven), None):
                 return [Match(found, Likeness.CHANGED, "it may differ only in what its ignore_changes names")]
         for one in (*here, *self._edited_runs(call)):
@@ -285,7 +286,7 @@ class Matcher:
             InvalidValueError: another call has taken it.
         """
         accepted = self._replay.reusable.take(position, call.kind, call.name, digest)
-        accepted = accepted or self._ever_lent.get((call.kind, call.name, digest[:WHOLE]))
+        accepted = accepted or self._ever_lent.get((call.kind, call.name, parse_fingerprint(digest).arguments))
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
             raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
@@ -297,7 +298,7 @@ def _key_of(recorded: Recorded, root: str) -> str:
 
 
 def _call_of(one: Recorded) -> tuple[str, str | None, str]:
-    return one.kind, one.name, (one.digest or "")[:WHOLE]
+    return one.kind, one.name, one.fingerprint.arguments
 
 
 def _equal_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
@@ -343,7 +344,7 @@ def is_edit_of(call: OperationCall, recorded: Recorded) -> bool:
     """Return whether a hosted call may keep a record whose position derives from other arguments."""
     if (call.kind, call.name) != (recorded.kind, recorded.name):
         return False
-    if call.kind == "step" and (call.digest or "")[:WHOLE] == (recorded.digest or "")[:WHOLE]:
+    if call.kind == "step" and call.fingerprint.arguments == recorded.fingerprint.arguments:
         return False  # an equal call of another task
     is_same = call.differing(recorded) is None or call.ignores_changes(recorded)
     return is_same or (recorded.is_tentative and call.may_replace(recorded))

@@ -3,23 +3,30 @@
 from __future__ import annotations
 
 import contextvars
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
 from osprotocol._lifecycle.state import START_STEP, RunState
 from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, excerpt, named, shown, titled, unpacked
-from osprotocol._runtime.calls.by_name import NAMES, changed_names, mark_in, mark_of, spellings
+from osprotocol._runtime.calls.by_name import changed_names, names_of, spellings
 from osprotocol._runtime.calls.draws import Draws
 from osprotocol._runtime.calls.identity import Identity, Likeness, had_iterators
 from osprotocol._runtime.calls.references import names_used, uses_patches
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
 from osprotocol._runtime.calls.scope import Scope, cells_of
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
-from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_mark, without_spelling
-from osprotocol._runtime.records import MARK, WHOLE, Recorded, describe
+from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_names, without_spelling
+from osprotocol._runtime.records import Recorded, describe
 from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.stored.fingerprints import (
+    Fingerprint,
+    IdentityDigests,
+    Passing,
+    format_fingerprint,
+    parse_fingerprint,
+)
 from osprotocol._values.identity.copies import Copier
 from osprotocol._values.json import decode
 from osprotocol._values.large import expanded
@@ -43,8 +50,7 @@ __all__ = [
     "differs_by_defaults",
     "had_iterators",
     "has_changed",
-    "input_mark",
-    "mark_in",
+    "input_names",
     "old_child_digest",
     "shown",
     "titled",
@@ -129,6 +135,11 @@ class Caller:
         self.draws = Draws(self.replay, state)
         return self.draws
 
+    @property
+    def draws_checksum(self) -> str:
+        """The `draws` in the details of a call that the current task makes."""
+        return "" if self.draws is None else self.draws.checksum
+
     def note_new_id(self) -> None:
         """Set `has_read_new_id`."""
         self.has_read_new_id = True
@@ -145,6 +156,11 @@ class OperationCall:
     kind: str
     name: str
     digest: str | None = None
+
+    @property
+    def fingerprint(self) -> Fingerprint:
+        """The fields of its digest."""
+        return parse_fingerprint(self.digest or "", self.name.startswith(START_STEP))
 
     @property
     def description(self) -> str:
@@ -182,7 +198,7 @@ class OperationCall:
 
     def spelled_digests(self) -> Iterator[str]:
         """Yield the digest of its arguments, and then those of the other ways to pass them."""
-        yield (self.digest or "")[:WHOLE]
+        yield self.fingerprint.arguments
 
     def had_name(self, recorded: Recorded) -> bool:
         """Return whether a record with another name is one of the same step."""
@@ -227,7 +243,7 @@ class DescribedStep(OperationCall):
     Attributes:
         copies: of its arguments, if they contain more than numbers and strings.
         identity: once `identify` was called, and until the step executes.
-        names: the mark that names its arguments in its records.
+        names: of its arguments, for its records.
     """
 
     __slots__ = ("arguments", "caller", "copies", "definition", "identity", "names", "position")
@@ -237,22 +253,20 @@ class DescribedStep(OperationCall):
         self.caller, self.position, self.definition, self.arguments = caller, position, definition, arguments
         self.copies: CallArguments | None = None
         self.identity: Identity | None = None
-        self.names = ""
+        self.names: Mapping[str, Passing] | None = None
 
     def complete(self) -> None:
         """Give a call that is not replayed the digest for its records, and copy its arguments."""
         arguments, origin = self.arguments, self.definition.origin
-        count, positional = len(arguments.args), self.definition.parameters.positional
-        if arguments.content is None and origin and not self.caller.own_variables():
-            parts = arguments.parts() if count > 1 else ""  # as `Identity` would, with fewer calls
-            self.digest = f"{arguments.digest}{parts}{MARK}{origin}"
+        has_only_scalars = arguments.content is None
+        if has_only_scalars and origin and not self.caller.own_variables():
+            # It has no surroundings, so this is what `Identity` would find at several times the cost.
+            fingerprint = Fingerprint(arguments.digest, arguments.parts(), IdentityDigests(*origin))
         else:
-            self.digest = self.identify().digest
-        if count == 1 and positional and not arguments.kwargs:
-            self.names = NAMES + positional[0]  # as `mark_of` would
-        elif count or arguments.kwargs:
-            self.names = mark_of(arguments, self.definition.parameters, self.digest)
-        if arguments.content is not None and self.copies is None:
+            fingerprint = self.identify().fingerprint
+        self.digest = format_fingerprint(fingerprint)
+        self.names = names_of(arguments, self.definition.parameters, fingerprint)
+        if not has_only_scalars and self.copies is None:
             self.copies = copied(arguments.args, arguments.kwargs)
 
     def respell(self) -> None:
@@ -283,8 +297,8 @@ class DescribedStep(OperationCall):
         """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
         replay, position = self.caller.replay, self.position
         records = (replay.recorded.get(position), *replay.reusable.at(position), *replay.undone.at(position))
-        known = {(one.name, one.digest) for one in records if one is not None and one.kind == "step"}
-        if not any(MARK not in (digest or "") for _, digest in known):
+        known = {(one.name, one.digest) for one in records if one and one.kind == "step" and one.has_old_digest}
+        if not known:
             return
         definition, arguments = step_definition(fn), Arguments(args, kwargs)
         if (definition.options.name, arguments.old_digests[1]) in known:
@@ -293,7 +307,8 @@ class DescribedStep(OperationCall):
             self.arguments = arguments
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        parts = self.arguments.differing(recorded.digest)
+        # Of a step that was interrupted under a release up to 0.3.0, only the name is known.
+        parts = None if recorded.digest is None else self.arguments.differing(recorded.fingerprint)
         if parts is not None:
             return None if self.changed(recorded) == set() else named(self.definition.function, parts)
         caller = self.caller

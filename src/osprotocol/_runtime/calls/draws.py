@@ -12,13 +12,10 @@ from contextvars import ContextVar
 
 from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.marks import SEPARATOR, short_digest
+from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import Replay
-
-_MARK = f"{SEPARATOR}#"
-_UNSURE = "?"
-"""The checksum of a call whose draws are unknown, or were in doubt when it was made. It is never confirmed."""
+from osprotocol._runtime.stored.fingerprints import UNSURE_DRAWS
 
 _seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
 """The sum of the digests of the draws that the code of this task has seen."""
@@ -34,7 +31,7 @@ class Draws:
 
     def __init__(self, replay: Replay, state: RunState) -> None:
         self.are_counted = replay.counts_draws(state)
-        self._unmarked = _UNSURE if not self.are_counted and _has_room_for_draws(replay) else ""
+        self._unmarked = UNSURE_DRAWS if not self.are_counted and _has_room_for_draws(replay) else ""
         calls = (one for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
         self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
         self._confirmed = {""}
@@ -67,14 +64,15 @@ class Draws:
         _seen.set(_seen.get() + self._sum_by_group.pop(group, 0))
 
     @property
-    def mark(self) -> str:
-        """The text that follows the digest of a call which the current task makes."""
-        checksum = _checksum()
-        return checksum and _MARK + (_UNSURE if self.are_in_doubt else checksum)
+    def checksum(self) -> str:
+        """The checksum for the records of a call that the current task makes. `UNSURE_DRAWS` is never confirmed."""
+        return UNSURE_DRAWS if self.are_in_doubt else _checksum()
 
-    def marks_of_reused(self, reused: Recorded) -> str:
-        """Return the text to add to the digest of a record that the current task reuses."""
-        return "" if _MARK in reused.marks or reused.kind not in ("step", "child") else self.mark
+    def note_reuse(self, position: str, reused: Recorded) -> None:
+        """Note that the current task reuses a record. A call that has no checksum gets that of this task."""
+        self.confirm(position, reused)
+        if reused.is_call and not reused.details.draws:
+            reused.set_draws(self.checksum)
 
     @property
     def are_in_doubt(self) -> bool:
@@ -83,7 +81,7 @@ class Draws:
 
     def confirm(self, position: str, recorded: Recorded) -> None:
         """Note that the current task repeats a recorded call at a position."""
-        is_in_place = not self.are_counted and _MARK not in recorded.marks and recorded.position == position
+        is_in_place = not self.are_counted and not recorded.details.draws and recorded.position == position
         if self.unconfirmed and (is_in_place or self._checksum_of(recorded) == _checksum()):
             self._confirmed.add(_checksum())
             self.unconfirmed.discard(_checksum())
@@ -94,7 +92,7 @@ class Draws:
         return checksum in self.unconfirmed and (checksum != _checksum() or self._has_late_uuid)
 
     def _checksum_of(self, recorded: Recorded) -> str:
-        return recorded.marks.partition(_MARK)[2] or self._unmarked
+        return recorded.details.draws or self._unmarked
 
 
 def _has_room_for_draws(replay: Replay) -> bool:

@@ -1,6 +1,6 @@
 """Decides whether an earlier attempt made the same call of a step, so that a retry may reuse its result.
 
-A record's digest ends with digests of what the arguments' JSON omits. They are grouped by what a difference proves,
+A record's fingerprint has digests of what the arguments' JSON omits. They are grouped by what a difference proves,
 so that three answers are possible: the same call, a different call, and uncertain.
 """
 
@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from enum import IntEnum
 from functools import cached_property
 from hashlib import sha256
-from operator import eq
-from typing import Any, NamedTuple
+from operator import eq, or_
+from typing import Any
 from zlib import crc32
 
 from osprotocol._definition.callables import origin_of
@@ -19,14 +19,12 @@ from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.calls.scope import Scope
 from osprotocol._runtime.calls.surroundings import Surroundings, bytecode_words
-from osprotocol._runtime.records import MARK, WHOLE, Recorded
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests, IdentityFlags, format_fingerprint
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.workflow import StepDefinition
 
 _DIGEST_CHARACTERS = 12
-_OPAQUE, _UNKNOWN, _CUT, _ITERATORS = "o", "u", "x", "i"
-_PORTABLE = "p"
-"""The flag of a digest that release 0.2.0 may have made of bytecode or of a library's storage, and that has neither."""
 _LAYOUTS = 16
 """In how many ways at most a call's packages are assumed to have moved."""
 
@@ -41,19 +39,6 @@ class Likeness(IntEnum):
     ALIKE = 2
     """Nothing visibly differs, but not everything is visible."""
     SAME = 3
-
-
-class _Digests(NamedTuple):
-    """See `Surroundings`. `kinds` includes the types of the data in the arguments, and `text` their keys."""
-
-    kinds: str = ""
-    state: str = ""
-    text: str = ""
-    names: str = ""
-    held: str = ""
-    attributes: str = ""
-    flags: str = ""
-    private: str = ""
 
 
 def _digest(facts: list[Any], lines: Sequence[str] = ()) -> str:
@@ -77,7 +62,8 @@ class Identity:
         is_portable: likewise.
 
     Attributes:
-        digest: for the call's records: that of its arguments, of their parts, and of the rest.
+        fingerprint: for the call's records.
+        digest: its text.
         surroundings: everything that the step receives besides the data in its arguments.
         is_restated: release 0.2.0 gave the call another digest.
     """
@@ -100,22 +86,18 @@ class Identity:
         surroundings.add(None if origin else definition.function, content)
         surroundings.add_variables(*variables)
         self.is_restated = bool(surroundings.restated) or arguments.is_restated
-        flags = _OPAQUE * surroundings.is_opaque + _UNKNOWN * surroundings.is_unknown + _CUT * surroundings.is_cut
-        flags += _ITERATORS * bool(surroundings.iterators)
-        self._has_surroundings = bool(
-            flags
-            or surroundings.text
-            or surroundings.names
-            or surroundings.held
-            or surroundings.attributes
-            or surroundings.kinds
-        )
         may_be_old = self.is_restated or (content is not None and content.has_array)
-        flags += _PORTABLE * (may_be_old and is_portable and not surroundings.has_bytecode)
-        name, _, module = origin.partition("/")
-        self._digests = _Digests(
-            name + _digest(surroundings.kinds, content.type_lines if content else ()),
-            module + _digest(surroundings.state),
+        flags = IdentityFlags(
+            is_opaque=surroundings.is_opaque,
+            is_unknown=surroundings.is_unknown,
+            is_cut=surroundings.is_cut,
+            has_iterators=bool(surroundings.iterators),
+            is_portable=may_be_old and is_portable and not surroundings.has_bytecode,
+        )
+        self._name_digest, package_digest = origin or ("", "")
+        self._digests = IdentityDigests(
+            self._name_digest + _digest(surroundings.kinds, content.type_lines if content else ()),
+            package_digest + _digest(surroundings.state),
             _digest(surroundings.text, content.key_lines if content else ()),
             _digest(surroundings.names),
             _digest(surroundings.held),
@@ -123,12 +105,20 @@ class Identity:
             flags,
             _digest(surroundings.private),
         )
-        self.digest = f"{arguments.digest}{arguments.parts()}{MARK}{'/'.join(self._digests).rstrip('/')}"
+        self.fingerprint = Fingerprint(arguments.digest, arguments.parts(), self._digests)
+        self.digest = format_fingerprint(self.fingerprint)
 
     @property
     def is_visible(self) -> bool:
         """Whether everything about the call can be compared."""
-        return not self._digests.flags.rstrip(_ITERATORS + _PORTABLE)
+        flags = self._digests.flags
+        return not (flags.is_opaque or flags.is_unknown or flags.is_cut)
+
+    @property
+    def _has_surroundings(self) -> bool:
+        found = self.surroundings
+        facts = found.iterators, found.text, found.names, found.held, found.attributes, found.kinds
+        return any(facts) or not self.is_visible
 
     @property
     def has_objects(self) -> bool:
@@ -139,7 +129,7 @@ class Identity:
     def stable(self) -> str:
         """The digests that distinguish it from calls with the same data, and are the same in every pass."""
         own = self._digests
-        return "" if _CUT in own.flags or self._is_shared else own.held + own.attributes
+        return "" if own.flags.is_cut or self._is_shared else own.held + own.attributes
 
     @property
     def _is_shared(self) -> bool:
@@ -172,36 +162,44 @@ class Identity:
 
     def likeness(self, record: Recorded, *, in_place: bool) -> Likeness:
         """Compare the call with a record, which was made at the same position (`in_place`) or at another."""
-        arguments, recorded = self.arguments, record.digest or ""
-        stored = _Digests(*recorded.partition(MARK)[2].split("/")[: len(self._digests)])
-        if arguments.differing(recorded) is not None:
-            is_in_doubt = _PORTABLE not in stored.flags and arguments.may_have_had(recorded)
+        recorded = record.fingerprint
+        stored = recorded.identity
+        if self.arguments.differing(recorded) is not None:
+            is_portable = stored is not None and stored.flags.is_portable
+            is_in_doubt = not is_portable and self.arguments.may_have_had(recorded)
             return Likeness.CHANGED if is_in_doubt else Likeness.OTHER
-        if MARK not in recorded:
+        if stored is None:
             return self._likeness_to_old(recorded, in_place)
-        stored = stored if self._has_code_of(record) else self._after_rename(stored)
-        equal = [one for one in (self, *self.variants) if recorded.startswith(one.arguments.digest)]
-        closest = max(equal or (self, *self.variants), key=lambda one: sum(map(eq, one._digests, stored)))
+        if not self._has_code_of(record):
+            stored = self._after_rename(stored)
+        closest = self._closest_variant(recorded.arguments, stored)
         own = closest._digests
-        excused = {name: getattr(own, name) for name in self._unproven(closest, stored, record)}
-        is_seen = not closest.surroundings.is_private_cut and any(one.is_visible for one in (self, *self.variants))
-        likeness = closest._compare(record, stored._replace(**excused), in_place, is_seen and stored == own)
-        return likeness if stored._replace(**excused) == stored else min(likeness, Likeness.CHANGED)
+        excused = stored._replace(**{name: getattr(own, name) for name in self._unproven(closest, stored, record)})
+        has_visible_variant = any(variant.is_visible for variant in (self, *self.variants))
+        is_seen = has_visible_variant and not closest.surroundings.is_private_cut and stored == own
+        likeness = closest._compare(record, excused, in_place, is_seen)
+        return likeness if excused == stored else min(likeness, Likeness.CHANGED)
 
-    def _after_rename(self, stored: _Digests) -> _Digests:
+    def _closest_variant(self, arguments: str, stored: IdentityDigests) -> Identity:
+        """Return the form of the call that has most digests in common with a record."""
+        variants = [self, *self.variants]
+        with_same_arguments = [variant for variant in variants if variant.arguments.digest == arguments]
+        return max(with_same_arguments or variants, key=lambda variant: sum(map(eq, variant._digests, stored)))
+
+    def _after_rename(self, stored: IdentityDigests) -> IdentityDigests:
         """Return digests with today's name of the function, if it had the name that its step has kept."""
         definition = self._definition
         former = f"{origin_of(definition.function)[0].rpartition('.')[0]}.{definition.options.name}"
-        old, new = f"{crc32(former.encode()):08x}", definition.origin.partition("/")[0]
+        old, new = f"{crc32(former.encode()):08x}", self._name_digest
         return stored._replace(kinds=new + stored.kinds[len(old) :]) if new and stored.kinds.startswith(old) else stored
 
-    def _unproven(self, closest: Identity, stored: _Digests, record: Recorded) -> set[str]:
+    def _unproven(self, closest: Identity, stored: IdentityDigests, record: Recorded) -> set[str]:
         """Return the digests that may differ only because Python or a library has another version."""
         own, found = closest._digests, set(closest.surroundings.foreign)
-        if _PORTABLE not in stored.flags or _PORTABLE not in own.flags:
+        if not (stored.flags.is_portable and own.flags.is_portable):
             found |= self.surroundings.restated | closest.surroundings.restated
             found -= {"text"} if stored.text in self._texts_of_lambdas else set()
-        name = self._definition.origin.partition("/")[0]
+        name = self._name_digest
         has_moved = not stored.kinds.startswith(name) and self.scope.is_library(self._definition.function.__module__)
         if has_moved or self.arguments.is_restated:
             found.add("kinds")
@@ -217,14 +215,35 @@ class Identity:
     def _has_code_of(self, record: Recorded) -> bool:
         return self._code is not None and record.code == self._code
 
-    def _compare(self, record: Recorded, stored: _Digests, in_place: bool, is_seen: bool) -> Likeness:
+    def _compare(self, record: Recorded, stored: IdentityDigests, in_place: bool, is_seen: bool) -> Likeness:
         """Compare digests. `is_seen`: they cover all of its objects, even those of installed packages."""
-        arguments, own, recorded = self.arguments, self._digests, record.digest or ""
+        own = self._digests
         if stored.text != own.text:
             return Likeness.OTHER
-        flags = set(stored.flags + own.flags) - {_ITERATORS, _PORTABLE, _OPAQUE * is_seen}
-        if _CUT in flags:
+        either = IdentityFlags._make(map(or_, stored.flags, own.flags))
+        if either.is_cut:
             return Likeness.ALIKE if stored == own else Likeness.CHANGED
+        by_difference = self._judge_difference(record, stored, in_place)
+        if by_difference is not None:
+            return by_difference
+        if either.is_unknown:
+            return Likeness.ALIKE
+        if in_place:
+            return Likeness.SAME
+        # At another position, only the digests speak for it, so they must cover everything.
+        has_hidden_part = either.is_opaque and not is_seen
+        return Likeness.SAME if not has_hidden_part and self._has_arguments_of(record) else Likeness.ALIKE
+
+    def _has_arguments_of(self, record: Recorded) -> bool:
+        """Return whether the digests of all arguments are equal, or a deploy that changed fields explains why not."""
+        if record.fingerprint.arguments == self.fingerprint.arguments:
+            return True
+        has_other_fields = len(record.fingerprint.parts) != len(self.fingerprint.parts)
+        return has_other_fields and not self._has_code_of(record)
+
+    def _judge_difference(self, record: Recorded, stored: IdentityDigests, in_place: bool) -> Likeness | None:
+        """Return what the first digest that differs proves; None if none differs."""
+        own = self._digests
         if stored.names != own.names:
             return Likeness.CHANGED
         if stored.kinds != own.kinds:  # a deploy may also have renamed something
@@ -233,24 +252,23 @@ class Identity:
             return Likeness.CHANGED if self._is_shared else Likeness.OTHER
         if stored.attributes != own.attributes:
             return Likeness.CHANGED if in_place or self._is_shared else Likeness.OTHER
-        if stored.state != own.state or (
-            stored.private != own.private and not all(map(self.is_shared, self.surroundings.hiding))
-        ):
+        if stored.state != own.state:
             return Likeness.CHANGED
-        has_other_fields = not self._has_code_of(record) and recorded.find(MARK) != self.digest.find(MARK)
-        is_certain = in_place or (not flags and (recorded[:WHOLE] == arguments.digest or has_other_fields))
-        return Likeness.SAME if is_certain and _UNKNOWN not in flags else Likeness.ALIKE
+        if stored.private != own.private and not all(map(self.is_shared, self.surroundings.hiding)):
+            return Likeness.CHANGED
+        return None
 
-    def _likeness_to_old(self, recorded: str, in_place: bool) -> Likeness:
+    def _likeness_to_old(self, recorded: Fingerprint, in_place: bool) -> Likeness:
         """Compare the call with a record of a release that digested only the JSON of the arguments."""
         arguments = self.arguments
         is_unseen = arguments.has_iterator or arguments.has_data_without_json
         if in_place:
             return Likeness.ALIKE if is_unseen else Likeness.SAME
-        is_certain = recorded[:WHOLE] in arguments.old_digests and not (self._has_surroundings or is_unseen)
+        is_certain = recorded.arguments in arguments.old_digests and not (self._has_surroundings or is_unseen)
         return Likeness.SAME if is_certain else Likeness.ALIKE
 
 
 def had_iterators(recorded: Recorded) -> bool:
     """Return whether the recorded call received an iterator, directly or through an object or a closure."""
-    return _ITERATORS in (recorded.digest or "").partition(MARK)[2]
+    identity = recorded.fingerprint.identity
+    return identity is not None and identity.flags.has_iterators

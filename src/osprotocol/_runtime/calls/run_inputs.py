@@ -7,7 +7,8 @@ from typing import Any
 
 from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.records import MARK, WHOLE, Recorded
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
 from osprotocol._values.annex import without_annex
 from osprotocol._values.identity.content import Content, as_json
 from osprotocol._values.identity.sets import Reordered
@@ -17,14 +18,17 @@ from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
 
 
-def child_digest(workflow: Workflow[..., Any], data: bytes) -> str:
-    """Return the digest of a child run's input: of its JSON and, after `MARK`, of what the JSON omits."""
-    if not workflow.parameters.has_sets:
+def child_digest(workflow: Workflow[..., Any], data: bytes, start_key: str | None = None) -> str:
+    """Return the digest of a run's input: of its JSON, and of the types that the JSON omits."""
+    if workflow.parameters.has_sets:
+        content = Content()  # the JSON of a set has a different order in each process
+        arguments = arguments_digest((content.read(workflow.parameters.load(data)),), {})
+        kinds = arguments_digest((sorted(map(repr, content.types)),), {})
+    else:
         annex = comparable(data)[len(without_annex(data)) :]
-        return f"{old_child_digest(data)}{MARK}{digest(annex)[:WHOLE] if annex else ''}"
-    content = Content()  # the JSON of a set has a different order in each process
-    parts = content.read(workflow.parameters.load(data)), sorted(map(repr, content.types))
-    return MARK.join(arguments_digest((part,), {}) for part in parts)
+        arguments = old_child_digest(data)
+        kinds = digest(annex)[:ARGUMENTS_LENGTH] if annex else ""
+    return format_fingerprint(Fingerprint(arguments, identity=IdentityDigests(kinds), start_key=start_key))
 
 
 def old_child_digest(data: bytes) -> str:
@@ -39,13 +43,14 @@ def is_same_input(
     if isinstance(data, Reordered):
         old = data.former
         digests = child_digest(workflow, old), old_child_digest(old), first_release.child_digest(without_annex(old))
-        if (recorded.digest or "").partition("/")[0] in digests or is_same_input(recorded, stored, workflow, old):
+        of_input = format_fingerprint(recorded.fingerprint._replace(start_key=None))
+        if of_input in digests or is_same_input(recorded, stored, workflow, old):
             return True
     with suppress(InvalidValueError):
         cells = _by_cells(workflow.parameters.load(data))
         if stored and cells and cells == _by_cells(workflow.parameters.load(*stored)):
             return True
-        exactly = MARK in (recorded.digest or "")
+        exactly = not recorded.has_old_digest
         return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
     return False
 

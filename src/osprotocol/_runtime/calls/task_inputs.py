@@ -7,17 +7,18 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._definition.call_parameters import POSITIONAL
-from osprotocol._runtime.calls.by_name import digests_in, digests_of, mark_in, mark_with
+from osprotocol._runtime.calls.by_name import digests_of, names_with
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.stored.fingerprints import Passing
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.provenance import KEYS, Layout, provenance_of
 from osprotocol.errors import InvalidValueError
 from osprotocol.workflow import Workflow
 
 
-def input_mark(data: bytes) -> str:
-    """Return the mark with a digest of each argument. The task's own run may be deleted before its caller ends."""
-    return mark_with(_digests(data))
+def input_names(data: bytes) -> dict[str, Passing]:
+    """Return the names, with a digest of each argument. The task's own run may be deleted before its caller ends."""
+    return names_with(_digests(data))
 
 
 def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, stored: str | None) -> set[str] | None:
@@ -25,10 +26,8 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
 
     The `stored` input of the record's run is read with the current types, so that a new default is no change.
     """
-    now, known = _digests(data), digests_in(recorded) if mark_in(recorded) else None
-    old, new = decode(stored or "null"), decode(data)
-    if known is None and isinstance(old, dict):
-        known = _digests(encode(old))
+    now, old, new = _digests(data), decode(stored or "null"), decode(data)
+    known = _recorded_digests(recorded, old)
     if known is None:
         return None
     changed = {name for name in now.keys() | known.keys() if now.get(name) != known.get(name)}
@@ -39,6 +38,13 @@ def changed_inputs(task: Workflow[..., Any], data: bytes, recorded: Recorded, st
         if is_known and _is_same_with(task, data, name, {name: old[name]} if name in known else {}):
             changed.remove(name)
     return changed | swapped
+
+
+def _recorded_digests(recorded: Recorded, stored: Any) -> dict[str, str] | None:
+    """Return the digest of each argument: from the record, else from its run's input; None if neither has them."""
+    if recorded.details.names is not None:
+        return {name: passing.digest for name, passing in recorded.details.names.items()}
+    return _digests(encode(stored)) if isinstance(stored, dict) else None
 
 
 def _members(data: str | bytes) -> dict[str, Layout]:

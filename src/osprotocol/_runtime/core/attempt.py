@@ -170,7 +170,7 @@ class Attempt:
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
         """Start a branch whose operations have positions that begin with `prefix`."""
-        branch = Branch(prefix, parent, group, () if parent is None else parent.marks)
+        branch = Branch(prefix, parent, group, () if parent is None else parent.twins)
         self.scheduler.add(branch, self._execute(coroutine, branch))
         return branch
 

@@ -20,6 +20,7 @@ from osprotocol._runtime.core.cleanup import (
 )
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._runtime.stored.fingerprints import Twin
 
 BESIDE = "__osp_beside__"
 """An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up."""
@@ -135,13 +136,13 @@ class Branch:
         cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
-        marks: return the marks that the records of its steps carry; see `marks.py`.
+        twins: return the twins that the records of its steps carry.
     """
 
     prefix: str
     parent: Branch | None
     group: Any
-    marks: tuple[Callable[[], str], ...] = ()
+    twins: tuple[Callable[[], Twin], ...] = ()
     coroutine: Any = None
     calling_task: asyncio.Task[Any] | None = None
     count: int = 0
@@ -187,9 +188,9 @@ class Branch:
         """Note the `ctx.host` that it waits for, or that this has ended."""
         self.hosted = hosted
 
-    def add_marks(self, marks: tuple[Callable[[], str], ...]) -> None:
-        """Let the records of its steps carry further marks."""
-        self.marks += marks
+    def add_twins(self, twins: tuple[Callable[[], Twin], ...]) -> None:
+        """Let the records of its steps carry further twins."""
+        self.twins += twins
 
     def note_wait(self, ended_at: int) -> None:
         """Note that its newest operation was a wait in a `ctx.first`."""

@@ -241,7 +241,7 @@ class Hosted:
             if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
                 await self.wait_for_exposed()  # the caller is not the framework, but the code that reads its stream
             self._check_caller(call)
-            prefix, mark = self.numbering.prefix_of(call[0], arguments)
+            prefix, twin = self.numbering.prefix_of(call[0], arguments)
             prefix = self._swaps.prefix_for(prefix)
         except BaseException:
             discard(arguments)
@@ -252,7 +252,7 @@ class Hosted:
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
         carried = tuple(caller.unstored)
-        branch.add_marks(carried if mark is None else (*carried, mark))
+        branch.add_twins(carried if twin is None else (*carried, twin))
         self._open[branch] = group
         attempt.replay.unclaimed.pop(f"{prefix}1", None)
         self._callers.add(task := asyncio.current_task())

@@ -23,6 +23,7 @@ from osprotocol._runtime.calls.describe import Scope
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import hosted_code
 from osprotocol._runtime.marks import short_digest, subject_of
+from osprotocol._runtime.stored.fingerprints import Twin
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of
@@ -47,7 +48,7 @@ class Lineage:
         kin: the same without dates and times.
         birth: digest of its index among its siblings, and of those of its ancestors; also empty for that task.
         count_by_call: how often it has called each operation.
-        unstored: the marks of its newest operations that have no record. Its next step carries them.
+        unstored: the twins of its newest operations that have no record. Its next step carries them.
     """
 
     __slots__ = ("_children", "_count", "birth", "born", "count_by_call", "kin", "scope", "task", "unstored")
@@ -56,7 +57,7 @@ class Lineage:
         self.scope, self.born = scope, born
         self.task = self.kin = self.birth = ""
         self.count_by_call: dict[str, int] = {}
-        self.unstored: deque[Callable[[], str]] = deque(maxlen=_UNSTORED)
+        self.unstored: deque[Callable[[], Twin]] = deque(maxlen=_UNSTORED)
         self._children: Counter[str] = Counter()
         self._count = 0
 

@@ -18,8 +18,9 @@ from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
 from osprotocol._runtime.hosting.stored import Stored
 from osprotocol._runtime.hosting.twins import MixedUpError, Twins
-from osprotocol._runtime.marks import Mark, Subject, short_digest, subject_of
+from osprotocol._runtime.marks import Subject, short_digest, subject_of
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.stored.fingerprints import Twin
 from osprotocol.workflow import Workflow, step_definition
 
 _NUMBER_BYTES = 5
@@ -56,33 +57,33 @@ class Numbering:
         """The lineage of the current task."""
         return lineage.get() or self.root
 
-    def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], str] | None]:
-        """Return an operation's position prefix and mark. A `ctx.host` without a key has its data as subject."""
+    def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], Twin] | None]:
+        """Return an operation's position prefix and twin. A `ctx.host` without a key has its data as subject."""
         subject = subject_of_next.get()
         if subject is None and name == "ctx.host" and arguments[1] is None:
             subject = subject_of(self.root.arguments_of(arguments[0]))
-        prefix, mark = self._prefix(name, arguments, subject or Subject())
-        if mark and subject and name == "ctx.host":
-            self._keep_job(mark)
-        return prefix, mark
+        prefix, twin = self._prefix(name, arguments, subject or Subject())
+        if twin and subject and name == "ctx.host":
+            self._keep_job(twin)
+        return prefix, twin
 
-    def _keep_job(self, mark: Callable[[], str]) -> None:
+    def _keep_job(self, twin: Callable[[], Twin]) -> None:
         if self.root.born and not self.was_passed:  # other tasks may overtake it after a crash
-            self.stored.keep_job(self._attempt, self.position, mark())
+            self.stored.keep_job(self._attempt, self.position, twin())
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
-        """Return the prefix of an operation that returns immediately. Its task's next step stores its mark."""
-        prefix, mark = self._prefix(name, arguments, Subject())
-        if mark and name not in _TRACELESS:
-            self.caller.unstored.append(mark)
+        """Return the prefix of an operation that returns immediately. Its task's next step stores its twin."""
+        prefix, twin = self._prefix(name, arguments, Subject())
+        if twin and name not in _TRACELESS:
+            self.caller.unstored.append(twin)
         return prefix
 
     def label(self, kind: str, subject: Subject, proposed: str) -> str:
         """Return the label that something had in earlier passes, such as the id of an agent's run, or `proposed`."""
-        label, mark = self._claim(f"label {kind}", subject, proposed)
-        if mark:
-            self.caller.unstored.append(mark)
-            self._keep_job(mark)
+        label, twin = self._claim(f"label {kind}", subject, proposed)
+        if twin:
+            self.caller.unstored.append(twin)
+            self._keep_job(twin)
         return label
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
@@ -168,10 +169,10 @@ class Numbering:
         is_old = self._attempt.replay.old_hosts.get(host_of(self.position) or self.position)
         return self.was_passed if is_old is None else is_old
 
-    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
+    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], Twin] | None]:
         identity, replay = self._arguments(name, arguments), self._attempt.replay
         call = f"{name} {identity.digest}"
-        label, mark = self._claim(call, subject)
+        label, twin = self._claim(call, subject)
         prefix = self._numbered(call, label)
         if identity.is_restated and name not in _TRACELESS and not replay.knows_branch(prefix):
             self._attempt.out.require_format(STABLE_REPLAY)
@@ -179,10 +180,10 @@ class Numbering:
         if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
             call = f"{name} {identity.old_digests[0]}"
             old = self._numbered(call, self._claim(call, Subject())[0])
-            return (old, None) if replay.knows_branch(old) else (prefix, mark)
-        return prefix, mark
+            return (old, None) if replay.knows_branch(old) else (prefix, twin)
+        return prefix, twin
 
-    def _claim(self, call: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], str] | None]:
+    def _claim(self, call: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], Twin] | None]:
         caller = self.caller
         caller.count_by_call[call] = turn = caller.count_by_call.get(call, 0) + 1
         try:
@@ -200,7 +201,7 @@ class Numbering:
             self._attempt.matcher.diverged.add(host_of(self.position) or self.position)
         if not (subject.exact or self.root.born):
             return label, None  # no other task runs concurrently
-        mark = Mark(
+        twin = Twin(
             self._kind_of(call),
             label,
             caller.task,
@@ -210,19 +211,21 @@ class Numbering:
             subject.exact,
             subject.timeless,
         )
-        return label, partial(self._stored if self.root.scope.has_new_marks else Twins.text_of, self._twins[call], mark)
+        return label, partial(
+            self._stored if self.root.scope.has_new_marks else Twins.with_count, self._twins[call], twin
+        )
 
-    def _stored(self, twins: Twins, mark: Mark) -> str:
-        """Return the text of a mark that release 0.2.0 would misread, for a record that is being written."""
+    def _stored(self, twins: Twins, twin: Twin) -> Twin:
+        """Return a twin that release 0.2.0 would misread, for a record that is being written."""
         self._attempt.out.require_format(STABLE_REPLAY)
-        return twins.text_of(mark)
+        return twins.with_count(twin)
 
     def _twins_of(self, call: str) -> Twins:
         twins, replay = self._twins.get(call), self._attempt.replay
         if twins is None:
             marks = replay.marks.get(self._kind_of(call), {}) if replay.marks else {}
             jobs = self.stored.jobs.get(self._kind_of(call), {}) if self.stored.jobs else {}
-            twins = Twins((jobs | marks).values(), lambda mark: mark.label not in marks or replay.keeps(mark))
+            twins = Twins((jobs | marks).values(), lambda twin: twin.label not in marks or replay.keeps(twin))
             self._twins[call] = twins
         return twins
 

@@ -21,7 +21,7 @@ from osprotocol._runtime.calls.describe import (
     changed_inputs,
     child_digest,
     differs_by_defaults,
-    input_mark,
+    input_names,
     old_child_digest,
     without_spelling,
 )
@@ -30,7 +30,6 @@ from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
 from osprotocol._runtime.core.spans import parent_here
-from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.child_outcomes import (
     WITHDRAWN,
     lost_outcome,
@@ -45,6 +44,7 @@ from osprotocol._runtime.operations.matching import check_recorded, load, take_r
 from osprotocol._runtime.records import Previous, Recorded, is_decided
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._runtime.stored.fingerprints import CallDetails, Passing, with_details
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
 from osprotocol._store.transaction import Change, Operation, Transaction
@@ -65,23 +65,28 @@ from osprotocol.workflow import StepDefinition, Workflow
 
 
 class RunCall(OperationCall):
-    """A call that starts a run of a workflow with the input `data`."""
+    """A call that starts a run of a workflow with the input `data`.
 
-    __slots__ = ("attempt", "data", "draws", "names", "position", "workflow")
-    draws: str
+    Attributes:
+        draws: the checksum of the draws that its caller has seen.
+    """
 
-    def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
-        super().__init__("child", workflow.name, child_digest(workflow, data))
+    __slots__ = ("_names", "attempt", "data", "draws", "position", "workflow")
+
+    def __init__(
+        self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes, start_key: str | None = None
+    ) -> None:
+        super().__init__("child", workflow.name, child_digest(workflow, data, start_key))
         self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
-        self.names: str | None = None
+        self.draws = ""
+        self._names: dict[str, Passing] | None = None
         attempt.out.require_format_of(data)
 
-    @property
-    def marked_digest(self) -> str:
-        """Its digest, followed by those of a task's arguments."""
-        if self.names is None:
-            self.names = input_mark(self.data) if self.workflow._is_task else ""
-        return f"{self.digest}{self.names}"
+    def stored_digest(self, *, lost_race: bool = False) -> str:
+        """Return its digest and details, which name the arguments of a task."""
+        if self._names is None and self.workflow._is_task:
+            self._names = input_names(self.data)
+        return with_details(self.digest, CallDetails(self._names, lost_race=lost_race, draws=self.draws))
 
     @property
     def step(self) -> StepDefinition | None:
@@ -106,9 +111,15 @@ class RunCall(OperationCall):
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
 
+    def _had_other_digest(self) -> bool:
+        """Return whether releases up to 0.3.0, which left its sets unsorted, would not recognize the call."""
+        if type(self.data) is not Reordered:
+            return False
+        return child_digest(self.workflow, self.data.former, self.fingerprint.start_key) != self.digest
+
     def start_command(self) -> c.Start:
         """Return the command that starts the run, in the trace of the code that calls it."""
-        if type(self.data) is Reordered and child_digest(self.workflow, self.data.former) not in (self.digest or ""):
+        if self._had_other_digest():
             self.attempt.out.require_format(SAFE_RECOVERY)
         state = self.attempt.claim.state
         start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
@@ -120,7 +131,6 @@ class _ChildCall(RunCall):
 
     Attributes:
         id: of the child run.
-        draws: the mark of the draws that its caller has seen.
         key: its row key, if this pass started it.
         branch: the branch that waits for it.
         wait: what the code waits on.
@@ -132,7 +142,7 @@ class _ChildCall(RunCall):
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
         super().__init__(attempt, position, workflow, data)
-        self.id = self.draws = ""
+        self.id = ""
         self.key = 0
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
@@ -151,14 +161,8 @@ class _ChildCall(RunCall):
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
 
     def entry(self, type: str, value: str) -> c.Entry:
-        return c.Entry(
-            type,
-            self.position,
-            self.name,
-            f"{self.marked_digest}{LOST * self.branch.is_beaten}{self.draws}",
-            None,
-            value,
-        )
+        digest = self.stored_digest(lost_race=self.branch.is_beaten)
+        return c.Entry(type, self.position, self.name, digest, None, value)
 
     def ended(self, changes: Mapping[int, Change]) -> None:
         """Deliver the outcome if the child run has ended, in one of these changes or earlier."""
@@ -299,7 +303,7 @@ async def run_child(
         if attempt.replay.has_passed(after(position)):
             raise  # the code continued without it
     child.branch, child.wait = branch, Wait()
-    child.draws = "" if attempt.caller.draws is None else attempt.caller.draws.mark
+    child.draws = attempt.caller.draws_checksum
     begun = recorded or reusable
     previous = None if begun is None else await _find_previous(child, branch, begun)
     if not child.id:
@@ -329,7 +333,7 @@ async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
     attempt = child.attempt
     for reusable in attempt.replay.reusable.at(child.position) if branch.race is not None else ():
         ended = reusable.completed
-        if reusable.kind == "child" and ended is not None and _is_withdrawn(ended) and LOST not in reusable.marks:
+        if reusable.kind == "child" and ended is not None and _is_withdrawn(ended) and not reusable.details.lost_race:
             await attempt.pass_boundary(branch, durable=False)
             await attempt.agenda.await_old_turn(branch, ended)
             attempt.replay.reusable.take(child.position, "child", reusable.name, reusable.digest)

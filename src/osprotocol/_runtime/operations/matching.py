@@ -14,7 +14,6 @@ from osprotocol._runtime.calls.compare import Conflict, difference_of, is_edit_o
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.changed_types import check_type, warn_of_renamed_keys
 from osprotocol._runtime.operations.lookups import fetch_now, fetched
 from osprotocol._runtime.records import Recorded
@@ -103,8 +102,7 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
 async def record_reused(attempt: Attempt, branch: Branch, position: str, reused: Recorded) -> None:
     """Record the outcome of a reused record at a position, if it has one."""
     if attempt.caller.draws is not None:
-        attempt.caller.draws.confirm(position, reused)
-        reused.add_marks(attempt.caller.draws.marks_of_reused(reused))
+        attempt.caller.draws.note_reuse(position, reused)
     if reused.completed is None:
         return
     attempt.replay.note_reuse(reused)
@@ -113,8 +111,8 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         reused.set_value(await fetched(attempt, branch, reused.completed.value))
     # No start time, so that a reader of the journal knows that nothing was executed here.
     last = reused.completed
-    entry = c.Entry(last.type, position, reused.name, reused.marked_digest, None, last.value, title=last.title)
-    if LOST in reused.marks and not branch.is_stopped and branch.hold_back():
+    entry = c.Entry(last.type, position, reused.name, reused.stored_digest, None, last.value, title=last.title)
+    if reused.details.lost_race and not branch.is_stopped and branch.hold_back():
         with suppress(BranchStopped):  # it loses again, even against a sleep that begins anew
             await attempt.scheduler.wait_on(branch, Wait())
     await attempt.agenda.await_old_turn(branch, last)

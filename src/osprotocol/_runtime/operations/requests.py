@@ -40,6 +40,7 @@ from osprotocol._runtime.operations.matching import check_recorded, load, take_r
 from osprotocol._runtime.records import Recorded, describe
 from osprotocol._runtime.replay import RUN
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
 from osprotocol._store import decisions, messages
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
@@ -98,27 +99,28 @@ class RequestCall(OperationCall):
     def description(self) -> str:
         return describe(self.kind, self.name, self.text[0])
 
-    def mark(self) -> str:
+    def stored_digest(self) -> str:
         """Return the digest for the journal: of the text, of its parts, and of the rules."""
         if self.arguments.is_restated:
             self.attempt.out.require_format(STABLE_REPLAY)
         if self.config is not None and self.config._order_by_set:
             self.attempt.out.require_format(SAFE_RECOVERY)
-        return f"{self.digest}{self.arguments.parts()}.{arguments_digest(self.rules, {})}"
+        rules = arguments_digest(self.rules, {})
+        return format_fingerprint(Fingerprint(self.arguments.digest, self.arguments.parts(), rules=rules))
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        text, _, rules = (recorded.digest or "").partition(".")
+        rules = recorded.fingerprint.rules
         if not rules:  # version 0.1 kept one digest of everything
-            self.is_from_first_release = text in self._digests(recorded, self.as_in_0_1)
+            self.is_from_first_release = (recorded.digest or "") in self._digests(recorded, self.as_in_0_1)
             return None if self.is_from_first_release else self.show()
-        parts = self.arguments.differing(text)
+        parts = self.arguments.differing(recorded.fingerprint)
         if parts is None:
             is_same = recorded.completed is not None or rules == arguments_digest(self.rules, {})
             return None if is_same or rules in self._digests(recorded) else {"rules": list(self.rules)}
         return _named(parts)
 
     def can_reuse(self, offered: Recorded) -> bool:
-        rules = (offered.digest or "").partition(".")[2]  # empty in version 0.1, whose one digest covers the rules too
+        rules = offered.fingerprint.rules  # empty in version 0.1, whose one digest covers the rules too
         return (not rules or rules in self._digests(offered)) and super().can_reuse(offered)
 
     def _digests(self, recorded: Recorded, parts: Callable[[Any], tuple[Any, ...]] = tuple) -> Iterable[str]:
@@ -139,7 +141,7 @@ class RequestCall(OperationCall):
         return tentative.name == self.name or self.attempt.replay.closed_as(tentative) != "rejected"
 
     def _has_text_of(self, recorded: Recorded) -> bool:
-        return self.arguments.differing((recorded.digest or "").partition(".")[0]) is None
+        return self.arguments.differing(recorded.fingerprint) is None
 
     def as_in_0_1(self, rules: tuple[Any, ...]) -> tuple[Any, ...]:
         return (*self.text, *rules)
@@ -255,7 +257,7 @@ class _InputCall(RequestCall):
     def check_receiver(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
         """Compare the type with the one that first read the answer. Earlier releases kept only a digest of it."""
         recorded = self.attempt.replay.recorded.get(self.position)
-        if read_as is None and recorded and (recorded.digest or "").endswith(arguments_digest(self.rules, {})):
+        if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
             return
         data, (checksum, rivals, keys) = value_in(outcome, "value"), read_as or ("", (), {})
         receiver = provenance_of(data)._replace(checksum=checksum, rivals=rivals, keys_by_class=keys)
@@ -414,7 +416,7 @@ async def _outcome_of(branch: Branch, call: RequestCall) -> str:
         if not attempt.journal.replayed(branch, position):
             await attempt.scheduler.outcome(branch, position)
         return outcome
-    mark = (recorded and recorded.digest) or call.mark()
+    mark = (recorded and recorded.digest) or call.stored_digest()
     reusable = await take_reusable(attempt, branch, position, call) if recorded is None else None
     if reusable is not None and reusable.completed is not None:
         return reusable.completed.value or "null"

@@ -11,8 +11,9 @@ from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.children import has_input
-from osprotocol._runtime.records import MARK, Recorded
+from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
 from osprotocol._values.annex import without_annex
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.workflow import step_definition
@@ -79,7 +80,7 @@ def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], numb
         return None
     if len(best) == 1:
         return best[0]
-    if number in best and MARK not in (recorded.digest or ""):
+    if number in best and recorded.has_old_digest:
         return number  # an earlier release, which used the set's own order
     text = f"At position {recorded.position}, the journal does not tell which item of a set it has; map over a list"
     attempt.stop_for_mismatch(Difference(recorded.position, recorded.description, "one of several objects", text, {}))
@@ -92,11 +93,12 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
     arguments = identity.arguments
 
     def likeness(recorded: Recorded) -> Likeness:
-        fits = arguments.differing(recorded.digest) is None
+        fits = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
         return max(Likeness.CHANGED, identity.likeness(recorded, in_place=True)) if fits else Likeness.OTHER
 
     old = arguments.old_digests if attempt.replay.recorded else ()
-    return _Item((identity.digest, *old, *(one + arguments.parts() for one in old)), likeness, identity.is_visible)
+    old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old)
+    return _Item((identity.digest, *old, *old_with_parts), likeness, identity.is_visible)
 
 
 def _child_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:

@@ -25,7 +25,6 @@ from osprotocol.errors import FencedError, IdempotencyConflictError, _prices
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
 
-_KEY_MARK = "/"
 _KEY_CHARACTERS = 12
 
 
@@ -37,9 +36,9 @@ class _StartCall(RunCall):
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
         key = workflow.run_options.idempotency_key
         self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
-        super().__init__(attempt, position, workflow, data)
-        self.kind, self.name, self.digest = "step", START_STEP + self.name, f"{self.digest}{_KEY_MARK}{self.key_digest}"
-        self.draws = "" if attempt.caller.draws is None else attempt.caller.draws.mark
+        super().__init__(attempt, position, workflow, data, self.key_digest)
+        self.kind, self.name = "step", START_STEP + self.name
+        self.draws = attempt.caller.draws_checksum
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
@@ -52,7 +51,7 @@ class _StartCall(RunCall):
         return super().changed(recorded) if self._has_key_of(recorded) else None
 
     def _has_key_of(self, recorded: Recorded) -> bool:
-        return (recorded.digest or "").rpartition(_KEY_MARK)[2] == self.key_digest
+        return recorded.fingerprint.start_key == self.key_digest
 
     def load(self, outcome: str) -> object:
         if not isinstance(run_id := decode(outcome), str):
@@ -60,7 +59,7 @@ class _StartCall(RunCall):
         return run_id
 
     def entry(self, type: str, value: Any) -> c.Entry:
-        return c.Entry(type, self.position, self.name, f"{self.marked_digest}{self.draws}", None, encode(value))
+        return c.Entry(type, self.position, self.name, self.stored_digest(), None, encode(value))
 
     def result_of(self, outcome: Event | c.Entry) -> str:
         """Return the id in the record of its outcome, or raise its error."""

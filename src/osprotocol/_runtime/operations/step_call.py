@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import operator
+
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.calls.describe import Arguments, DescribedStep, mark_in, titled
+from osprotocol._runtime.calls.describe import Arguments, DescribedStep, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
 from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
@@ -38,13 +40,10 @@ class StepCall(DescribedStep):
         self.is_unstarted = False
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        digest = f"{self.digest}{self.names}"
-        for mark in self.branch.marks:
-            digest += mark()
-        if self.branch.group is not None and self.branch.is_beaten:
-            digest = f"{digest}{LOST}"
-        if self.caller.draws is not None:
-            digest = f"{digest}{self.caller.draws.mark}"
+        """Return one of its records."""
+        twins = tuple(map(operator.call, self.branch.twins))
+        lost_race = self.branch.group is not None and self.branch.is_beaten
+        digest = with_details(self.digest, CallDetails(self.names, twins, lost_race, self.caller.draws_checksum))
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:
@@ -62,7 +61,7 @@ class StepCall(DescribedStep):
             root = attempt.claim.state.root_of_steps
             key, kept = attempt.matcher.take_key(self, recorded, root)
             if kept is not None and kept.digest != self.digest:
-                self.digest, self.names = kept.digest, mark_in(kept)
+                self.digest, self.names = kept.digest, kept.details.names
             self.key = None if key == f"{root}:{self.position}" else key
         if recorded and recorded.is_interrupted and self.differing(recorded) and not self.ignores_changes(recorded):
             text = f"step {self.name} runs again with the key of an interrupted call, but with other arguments"
