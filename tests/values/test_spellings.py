@@ -11,7 +11,7 @@ from osprotocol._values.large import has_head, has_large_value, placeholder_for,
 
 SOURCE = Path(osprotocol.__file__).parent
 WITHOUT_STORED_VALUES = ("documents.py", "audit_files.py")
-"""They look for tabs in the text of files."""
+"""They look for tabs in URLs and in the cells of a table."""
 BLANK = r"""\(?b?["'](?: |\\t)+["']"""
 SPELLING = re.compile(
     "|".join(

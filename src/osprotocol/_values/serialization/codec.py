@@ -264,7 +264,10 @@ class Codec(Generic[T]):
             return self._dump_exact(value)
         valid, classes = value if type(value) is _Drained else self._validated(value, None)  # `drain` validates too
         checked = self._write_and_check(valid, classes)
-        data = self._with_annex(checked, valid, classes)
+        secrets = self._compiled.secrets if self._compiled else None
+        if checked.is_stable and not secrets:  # most values: plain data, with nothing to note or report
+            return Stable((checked.data, checked.back))
+        data = self._with_annex(checked, valid, classes, secrets)
         lost = checked.losses + checked.changes
         if lost and report is not None:
             report(self.what, lost)
@@ -304,12 +307,11 @@ class Codec(Generic[T]):
             return usual
         raise cast(InvalidValueError, usual)
 
-    def _with_annex(self, checked: _Checked, value: Any, classes: set[type]) -> bytes:
+    def _with_annex(self, checked: _Checked, value: Any, classes: set[type], secrets: dict[str, Any] | None) -> bytes:
         """What is stored: the JSON, followed by its notes and the mark of its declared secrets."""
         data = checked.data
         if checked.notes:
             data += annex_for(checked.notes).encode()
-        secrets = self._compiled.secrets if self._compiled else None
         may_have_secrets = secrets or (not classes <= PLAIN and any(map(schema_with_secrets, classes)))
         if may_have_secrets:
             data = marked(data.decode(), value, secrets).encode()
