@@ -45,12 +45,12 @@ def osp(environment, *words, code=0):
 
 
 @contextmanager
-def serving(checkout, folder):
+def serving(checkout, folder, flows="flows.py"):
     """`osp serve` of a checkout. Yields the variables with which a client reaches it."""
     environment, database = catalog.environment_of(checkout), ("--db", folder / "runs.db")
     osp(environment, *database, "user", "add", "ann", "--role", "admin", "--role", "operator", "--role", "approver")
     token = osp(environment, *database, "token", "create", "--user", "ann")
-    words = [*OSP, "serve", REMOTE / "flows.py", *database, "--port", "0", "--allow-self-approval"]
+    words = [*OSP, "serve", REMOTE / flows, *database, "--port", "0", "--allow-self-approval"]
     with subprocess.Popen(
         [sys.executable, *words], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as server:
@@ -76,6 +76,14 @@ def old(checkout, tmp_path_factory):
 def test_a_released_client_works_with_todays_server(checkout, tmp_path):
     with serving(catalog.ROOT, tmp_path) as variables:
         assert json.loads(python(catalog.environment_of(checkout) | variables, REMOTE / "program.py")) == EXPECTED
+
+
+@pytest.mark.parametrize("released", ["client", "server"])
+def test_a_value_keeps_its_class_with_a_peer_that_knows_no_notes_field(released, tmp_path):
+    checkouts = {"client": catalog.ROOT, "server": catalog.ROOT} | {released: checked_out("a2245f52")}
+    with serving(checkouts["server"], tmp_path, "lookalikes.py") as variables:
+        seen = python(catalog.environment_of(checkouts["client"]) | variables, REMOTE / "lookalikes.py")
+    assert seen.split() == ["Declined"] * 4
 
 
 def test_todays_client_works_with_a_server_of_62416b8_which_sends_previews(tmp_path):

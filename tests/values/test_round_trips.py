@@ -10,7 +10,8 @@ import pandas as pd
 import pytest
 from pydantic import BaseModel
 
-from osprotocol._values.annex import annex_for, annex_of_field, annexes_in
+from osprotocol._values.annex import annex_for, annex_of_field
+from osprotocol._values.notes_field import annexes_in
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError
@@ -110,7 +111,7 @@ def test_a_damaged_annex_is_an_error() -> None:
 def test_the_annexes_of_a_body_are_found_by_their_field() -> None:
     one, other = annex_for({"fold": 1}), annex_for({"maxlen": 2})
     body = f'{{ "inputs" : [ {{"inputs":1}}{one}, 2 ,"]"{other}], "value":3{other}}}'.encode()
-    assert (annexes_in(body, "inputs"), annexes_in(body, "value")) == (("", [one, "", other]), (other, []))
+    assert annexes_in(body, {}) == {"/inputs/0": one, "/inputs/2": other, "/value": other}
 
 
 def test_json_from_outside_cannot_set_a_field_with_init_false() -> None:

@@ -17,14 +17,17 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.version import __version__
 from osprotocol._http.address import Address, Token
 from osprotocol._http.problems import error_of
-from osprotocol._http.updates import ANNEX
+from osprotocol._http.updates import ANNEX, as_promised
 from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
-from osprotocol._values.annex import annex_of, annexes_in
+from osprotocol._values.annex import annex_of
+from osprotocol._values.json import digest, encode
+from osprotocol._values.notes_field import NOTES, annexed_values, annexes_in, with_notes
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,
     InvalidOptionError,
+    InvalidValueError,
     OSProtocolError,
     TooManyRequestsError,
     UnreachableError,
@@ -52,6 +55,18 @@ _PROBLEM = "application/problem+json"
 _STREAM = "text/event-stream"
 
 
+@contextmanager
+def _unless_notes_are_unknown() -> Iterator[None]:
+    """Suppress an earlier server's rejection of `notes`. During a deploy or after a rollback, one may answer."""
+    try:
+        yield
+    except InvalidValueError as error:
+        # A workflow's parameter may have the same path.
+        is_of_request = error.what in ("body", "query of the request")
+        if not is_of_request or f"$.{NOTES}" not in dict(error.problems):
+            raise
+
+
 class Calls:
     """The requests of one client to one server.
 
@@ -63,6 +78,7 @@ class Calls:
     Attributes:
         under_way: how many requests have no answer yet; a live stream does not count.
         answered: how many have been answered.
+        takes_notes: whether the server has announced the `notes` field. Earlier ones reject it.
 
     Raises:
         NotSupportedError: the packages that HTTP needs are not installed.
@@ -78,6 +94,7 @@ class Calls:
         self.token = token
         self.under_way = 0
         self.answered = 0
+        self.takes_notes = False
         self._ids = ids
         self._transport_error = httpx2.TransportError
         self._invalid_url = httpx2.InvalidURL
@@ -117,13 +134,19 @@ class Calls:
         chosen = {name: value for name, value in (query or {}).items() if value is not None}
         return await self._call("GET", path, query=chosen, again=patient)
 
-    async def download(self, path: str) -> bytes:
-        """The bytes of the JSON that is at a path, which may be many.
+    async def download(self, path: str, stored_digest: str) -> bytes:
+        """The JSON and annex of the large value that is at a path.
 
         Raises:
             UnreachableError: nobody answers. Any error of ours: what the server answered.
         """
-        return bytes(await self._call("GET", path, again=True, read=self._read_bytes))
+        data = bytes(await self._call("GET", path, again=True, read=self._read_bytes))
+        # The server streams a bare value, but must hold all of it to add notes. So ask for those only if it changed.
+        if self.takes_notes and digest(data) != stored_digest:
+            with _unless_notes_are_unknown(), as_promised():
+                found = await self.get(path, {NOTES: "true"})
+                return f"{encode(found['value'])}{found.get(ANNEX, '')}".encode()
+        return data
 
     async def download_file(self, path: str) -> bytes:
         """As `download`, for bytes of any type."""
@@ -144,7 +167,11 @@ class Calls:
         headers |= to_headers(caller_context())
         if run_id := calling_run_id():
             headers["OSP-Calling-Run"] = run_id
-        return await self._call("POST", path, body=body, headers=headers, token=token, again=True)
+        send = partial(self._call, "POST", path, headers=headers, token=token, again=True)
+        if self.takes_notes:
+            with _unless_notes_are_unknown():
+                return await send(body=with_notes(body, annexed_values(body)))
+        return await send(body=body)
 
     async def delete(self, path: str) -> None:
         """Remove what is at a path. Sent once: whether a lost answer was a yes cannot be asked afterwards."""
@@ -240,10 +267,8 @@ class Calls:
             content = from_json(response.content) if kind in (_JSON, _PROBLEM) else None
         except ValueError:
             raise EngineError(where, "the response is not valid JSON") from None
-        if isinstance(content, dict) and (
-            annex := annex_of(response.content) or annexes_in(response.content, "result")[0]
-        ):
-            content[ANNEX] = annex
+        if isinstance(content, dict):
+            self._keep_annex(response.content, content)
         if kind == _PROBLEM:
             error = error_of(content, where)
             if isinstance(error, EngineClosedError):  # the server's client, not ours: it is about to stop
@@ -254,6 +279,17 @@ class Calls:
         if not response.is_success or content is None:
             raise EngineError(where, f"not an 'osp serve' server: it answered {status} {response.reason_phrase}")
         return content
+
+    def _keep_annex(self, body: bytes, content: dict[str, Any]) -> None:
+        """Put the annex of the one value that a response may have under `ANNEX`."""
+        try:
+            with as_promised():
+                annexes = annexes_in(body, content)
+        except InvalidValueError as error:  # not the fault of anything that the caller gave
+            raise EngineError(self.address.url, f"in the response, {error}") from None
+        # Earlier servers have the annex of a state or a gate only after the whole body.
+        if annex := next(iter(annexes.values()), annex_of(body)):
+            content[ANNEX] = annex
 
     @asynccontextmanager
     async def stream(self, path: str, headers: Mapping[str, str]) -> AsyncIterator[AsyncIterable[ServerSentEvent]]:

@@ -31,6 +31,7 @@ from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.error_log import ErrorLog, is_refusal
 from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import encode
+from osprotocol._values.notes_field import NOTES
 from osprotocol.engine import (
     EventHead,
     Filter,
@@ -137,7 +138,9 @@ class HttpEngine:
             NotSignedInError: the server does not know the token. UnreachableError: nobody answers.
         """
         try:
-            self.person = load(Me, await self.calls.get("/me", patient=False)).name
+            me = load(Me, await self.calls.get("/me", patient=False))
+            self.person = me.name
+            self.calls.takes_notes = NOTES in me.features
             self._workflows = await self._items(WorkflowInfo, "/workflows")
         except (ValueError, TypeError, LookupError, AttributeError):
             raise EngineError(
@@ -478,7 +481,7 @@ class HttpEngine:
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         self._check_open()
         path = bodies.run_path(run_id, f"/values/{quote(digest, safe='')}")
-        yield await self.calls.download(path)
+        yield await self.calls.download(path, digest)
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
         self._check_open()

@@ -33,6 +33,7 @@ _WORDS: Final = b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America
 _WINDOW: Final = -15
 _CACHED_BYTES: Final = 512
 _TO_BLANKS, _TO_BITS = str.maketrans("01", " \t"), str.maketrans(" \t", "01")
+_WHITESPACE = re.compile(r"\s*")
 _BETWEEN = re.compile(r"[\s,:]*")
 _SKIPPING = json.JSONDecoder(parse_int=len, parse_float=len)
 
@@ -55,7 +56,24 @@ def annex_for(notes: Notes | None) -> str:
 @lru_cache(maxsize=256)  # the values of one type mostly have the same notes
 def _annex_with(text: bytes) -> str:
     deflating = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
-    data = deflating.compress(text) + deflating.flush()
+    return unpack(deflating.compress(text) + deflating.flush())
+
+
+def pack(annex: str) -> bytes:
+    """The deflated notes that an annex spells.
+
+    Raises:
+        ValueError: the annex is damaged.
+    """
+    bits = annex[len(_MARK) :].translate(_TO_BITS)
+    try:
+        return int(bits, 2).to_bytes(len(bits) // 8)
+    except OverflowError as error:
+        raise ValueError(str(error)) from None
+
+
+def unpack(data: bytes) -> str:
+    """The annex that spells these deflated notes."""
     return _MARK + f"{int.from_bytes(data):0{8 * len(data)}b}".translate(_TO_BLANKS)
 
 
@@ -64,9 +82,9 @@ def has_annex(text: str | bytes) -> bool:
     return text[-1:] in _LAST
 
 
-def contains_annex(text: str) -> bool:
-    """Whether any value in a stored record or list has an annex."""
-    return "\t" in text
+def contains_annex(text: str | bytes) -> bool:
+    """Whether any value in a JSON text has an annex."""
+    return _MARK in text if isinstance(text, str) else _MARK_BYTES in text
 
 
 def annex_of(text: str | bytes | None) -> str:
@@ -89,13 +107,12 @@ def notes_in(text: str | bytes) -> Notes:
     Raises:
         ValueError: the annex is damaged.
     """
-    bits = annex_of(text)[len(_MARK) :].translate(_TO_BITS)
-    if not bits:
+    annex = annex_of(text)
+    if len(annex) <= len(_MARK):
         return {}
     try:
-        data = int(bits, 2).to_bytes(len(bits) // 8)
-        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(data, limits.VALUE_BYTES))
-    except (zlib.error, OverflowError) as error:
+        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(pack(annex), limits.VALUE_BYTES))
+    except zlib.error as error:
         raise ValueError(str(error)) from None
     if not isinstance(notes, dict):
         raise ValueError("it is not an object")
@@ -117,23 +134,22 @@ def annex_of_field(text: str, name: str) -> str:
         raise InvalidValueError("answer", (("$", f"cannot be restored: {error}"),)) from None
 
 
-def annexes_in(body: bytes, name: str) -> tuple[str, list[str]]:
-    """The annexes in a valid JSON object: that of one field, and if the field is a list, that of each item."""
-    if _MARK_BYTES not in body:
-        return "", []
-    parts = split_json(body.decode())
-    field = next((part for key, part in zip(parts[::2], parts[1::2], strict=True) if json.loads(key) == name), "")
-    return annex_of(field), [annex_of(item) for item in split_json(field)] if field.startswith("[") else []
-
-
 def split_json(text: str) -> list[str]:
     """The items of a list, or the keys and values of an object, each with the whitespace after it."""
-    found, at = list[str](), len(text) - len(text.lstrip()) + 1
+    return [text[span.start : _skip(_WHITESPACE, text, span.stop)] for span in spans_in(text)]
+
+
+def spans_in(text: str) -> list[slice]:
+    """Where the items of a list are, or the keys and values of an object."""
+    spans: list[slice] = []
+    end = _skip(_WHITESPACE, text, 0) + 1
     while True:
-        start = _BETWEEN.match(text, at).end()  # type: ignore[union-attr]
-        if found:
-            found[-1] += text[at:start].partition(",")[0].partition(":")[0]
+        start = _skip(_BETWEEN, text, end)
         if text[start] in "]}":
-            return found
-        at = _SKIPPING.raw_decode(text, start)[1]
-        found.append(text[start:at])
+            return spans
+        end = _SKIPPING.raw_decode(text, start)[1]
+        spans.append(slice(start, end))
+
+
+def _skip(pattern: re.Pattern[str], text: str, position: int) -> int:
+    return pattern.match(text, position).end()  # type: ignore[union-attr]

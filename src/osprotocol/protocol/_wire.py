@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Annotated, Any, ClassVar, Self
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, GetPydanticSchema, PlainSerializer
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, GetPydanticSchema, PlainSerializer
 from pydantic_core import core_schema
 
 from osprotocol._foundation.clock import from_datetime, to_iso
@@ -31,6 +31,13 @@ def _in_utc(moment: datetime) -> datetime:
 
 GivenInstant = Annotated[Instant, AfterValidator(_in_utc)]
 """An instant that somebody outside gave: without a time zone it names none."""
+
+
+TypeNotes = Annotated[
+    dict[str, str] | None,
+    Field(description="What JSON does not say of the values here, such as their classes. Only for the Python client."),
+]
+"""The `notes` of a body that holds a user's value; see `_values/notes_field.py`."""
 
 
 class Wire(BaseModel):

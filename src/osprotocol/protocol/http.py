@@ -7,7 +7,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from osprotocol._foundation import limits
-from osprotocol.protocol._wire import GivenInstant, Instant, Wire
+from osprotocol.protocol._wire import GivenInstant, Instant, TypeNotes, Wire
 from osprotocol.protocol.approval import ApprovalConfig, Channel
 from osprotocol.protocol.events import BulkResult
 from osprotocol.protocol.large import LargeValue
@@ -30,6 +30,7 @@ class StartBody(Wire):
     workflow: str
     input: Any = None
     options: RunOptions | None = None
+    notes: TypeNotes = None
 
 
 class StartManyBody(Wire):
@@ -46,6 +47,7 @@ class StartManyBody(Wire):
     inputs: tuple[Any, ...] = Field(max_length=limits.MANY_STARTS)
     first: int = Field(default=0, ge=0, le=limits.MANY_STARTS)
     options: RunOptions | None = None
+    notes: TypeNotes = None
 
 
 class ReasonBody(Wire):
@@ -104,6 +106,7 @@ class ApproveBody(VoteBody):
     """
 
     value: Any = None
+    notes: TypeNotes = None
 
 
 class DelegateBody(ReasonBody):
@@ -167,6 +170,7 @@ class RespondBody(Wire):
 
     value: Any
     seen: str | None = None
+    notes: TypeNotes = None
 
 
 class GateBody(Wire):
@@ -190,6 +194,7 @@ class GateBody(Wire):
     schema_: dict[str, Any] | None = Field(default=None, alias="schema")
     timeout_ms: int | None = Field(default=None, ge=1, le=limits.DURATION_MS)
     on_reject: Literal["cancel", "continue"] = "cancel"
+    notes: TypeNotes = None
 
 
 class FilterBody(Wire):
@@ -301,6 +306,7 @@ class RunDetail(RunSnapshot):
     requests: tuple[Request, ...] = ()
     result: Any = None
     large: LargeValue | None = None
+    notes: TypeNotes = None
 
 
 ROLES = ("viewer", "operator", "approver", "admin")
@@ -404,6 +410,7 @@ class Me(Wire):
         away: the last absence of the person, also when it has ended.
         via: ``session`` or ``token ID``.
         workflows: the workflows that the person, or the token, can use; None means all.
+        features: what this server accepts that earlier ones reject. ``notes``: that field, in bodies with a value.
     """
 
     name: str
@@ -412,6 +419,7 @@ class Me(Wire):
     away: Away | None = None
     via: str
     workflows: tuple[str, ...] | None = None
+    features: tuple[str, ...] = ()
 
 
 class Problem(Wire):
@@ -447,6 +455,7 @@ class MessageBody(Wire):
     value: Any = None
     key: str = ""
     id: str | None = Field(default=None, min_length=1, max_length=limits.IDEMPOTENCY_KEY_CHARACTERS)
+    notes: TypeNotes = None
 
 
 class ScheduleBody(StartBody):

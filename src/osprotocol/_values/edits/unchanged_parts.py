@@ -9,9 +9,10 @@ from typing import Any, Final
 
 from osprotocol._values.annex import Notes, annex_for, annex_of, notes_in
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.json import decode
+from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import mark_of, with_mark, with_marks
 from osprotocol._values.serialization.provenance import provenance_of
+from osprotocol._values.serialization.restoration import may_depend_on_key_order
 
 _ALIGNED_ITEMS: Final = 500
 """Longer lists are compared by position: aligning them takes quadratic time."""
@@ -52,7 +53,7 @@ def zones_in(value: Any, notes: Notes) -> dict[str, str]:
 
 def _kept(before: Any, after: Any, notes: Notes) -> Notes:
     """Those of the notes on `before` that still hold for `after`."""
-    if not notes or canonical(before) == canonical(after):
+    if not notes or _is_unchanged(before, after, notes):
         return notes
     kept: Notes = {name: notes[name] for name in _OF_THE_CONTAINER if name in notes}
     if isinstance(before, dict) and isinstance(after, dict):
@@ -62,6 +63,12 @@ def _kept(before: Any, after: Any, notes: Notes) -> Notes:
     else:  # a zone applies only where the new time has its offset
         return {"zone": notes["zone"]} if "zone" in notes else {}
     return _without_empty(kept)
+
+
+def _is_unchanged(before: Any, after: Any, notes: Notes) -> bool:
+    if canonical(before) != canonical(after):
+        return False
+    return not may_depend_on_key_order(notes) or encode(before) == encode(after)  # a gateway may have sorted the keys
 
 
 def _kept_by_name(before: dict[str, Any], after: dict[str, Any], notes: Notes) -> Notes:

@@ -50,6 +50,7 @@ from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
 from osprotocol._values.iterators import Drained, Restored
 from osprotocol._values.serialization import binary
+from osprotocol._values.serialization.provenance import ORDER
 
 FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
     UUID: UUID,
@@ -84,6 +85,12 @@ def class_note(cls: type, read: type) -> Notes:
     """The note that makes an instance of a class from what it was read as; empty if there is none."""
     name = _NAMES.get((cls, read))
     return {} if name is None else {"as": name}
+
+
+def may_depend_on_key_order(notes: Notes) -> bool:
+    """Whether a note goes by position or keeps an order, so that it may not fit JSON whose keys were moved."""
+    text = to_json(notes).decode()
+    return any(mark in text for mark in ('"items":[', '"keys":[', f'"{ORDER}":[', '"as":"OrderedDict"'))
 
 
 def is_too_new_for_0_3(notes: Notes) -> bool:

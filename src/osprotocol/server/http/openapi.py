@@ -14,6 +14,7 @@ from pydantic_core import PydanticOmit, core_schema
 
 from osprotocol import errors as e
 from osprotocol._foundation import limits
+from osprotocol._values.notes_field import NOTES
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.http import Problem
@@ -133,6 +134,8 @@ def describe(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
     schemas = document.setdefault("components", {}).setdefault("schemas", {})
     for unused in ("HTTPValidationError", "ValidationError"):
         schemas.pop(unused, None)
+    # Only the response for a single gate has it, so the public model does not.
+    schemas["Request"]["properties"][NOTES] = schemas["RunDetail"]["properties"][NOTES]
     _, generated = models_json_schema(
         [(model, "validation") for model in sorted(models, key=lambda one: one.__name__)],
         ref_template="#/components/schemas/{model}",

@@ -17,9 +17,10 @@ from starlette.responses import Response, StreamingResponse
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import as_utf8
-from osprotocol._values.annex import Annexed, annexes_in
+from osprotocol._values.annex import Annexed
 from osprotocol._values.json import decode
 from osprotocol._values.large import WHOLE_BYTES, has_large_value
+from osprotocol._values.notes_field import LIST_FIELD, NOTES, annexes_in, with_notes, without_notes
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
 from osprotocol.engine import Engine, Update
@@ -48,8 +49,6 @@ MAX_STORED_BYTES = 65_536
 """The maximum size of a stored response. Larger ones are not stored, so that they cannot fill the database."""
 _COLLECTION_BY_SEGMENT = {"runs": "runs", "retry": "runs", "fork": "runs", "requests": "requests"}
 """The collection of the resource that a POST creates, by the last segment of its path."""
-_ANNEXED_FIELDS = frozenset(("input", "inputs", "value", "payload"))
-"""The body fields that hold a user's value."""
 _PRINTABLE_ASCII = range(0x20, 0x7F)
 
 _log = logging.getLogger("osprotocol.server")
@@ -100,7 +99,8 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
                 result = b"".join([part async for part in engine.read_value(update.run_id, reference.digest)])
             except CorruptDatabaseError as damage:
                 run, result = run.model_copy(update={"damaged": str(damage)}), b"null"
-    return b'%b,"requests":[%b],"result":%b,"large":%b}' % (json_of(run)[:-1], requests, result, large)
+    detail = b'%b,"requests":[%b],"result":%b,"large":%b}' % (json_of(run)[:-1], requests, result, large)
+    return with_notes(detail, {"/result": result})
 
 
 # ------------------------------------------------------------------------ bodies
@@ -112,7 +112,7 @@ class Call(Generic[B]):
 
     Attributes:
         body: the validated body.
-        digest: the SHA-256 of the raw body.
+        digest: the SHA-256 of the raw body, without its `notes`: a client may repeat a request without them.
         target: the method and path.
         key: the Idempotency-Key, if any.
     """
@@ -139,6 +139,8 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
         except ValidationError as error:
             raise InvalidValueError("body", problems_of(error)) from None
         body = _with_annexes(body, raw)
+        if NOTES in body.model_fields_set:
+            raw = without_notes(raw)
         return Call(body, hashlib.sha256(raw).hexdigest(), f"{request.method} {request.url.path}", _key_of(request))
 
     read.body_model = model  # type: ignore[attr-defined]
@@ -147,14 +149,20 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
 
 
 def _with_annexes(body: B, raw: bytes) -> B:
-    """Wrap a body's values in `Annexed` where a Python client sent an annex."""
-    for name in _ANNEXED_FIELDS.intersection(type(body).model_fields):
-        value, (annex, item_annexes) = getattr(body, name), annexes_in(raw, name)
-        if name == "inputs" and any(item_annexes):
-            return body.model_copy(update={name: tuple(map(Annexed, value, item_annexes))})
-        if name != "inputs" and annex and value is not None:
-            return body.model_copy(update={name: Annexed(value, annex)})
-    return body
+    """Wrap a body's values in `Annexed` where a Python client sent an annex, in `notes` or as whitespace."""
+    fields = vars(body)
+    if NOTES not in fields:
+        return body  # it holds no value
+    annexes = annexes_in(raw, fields)
+    if not annexes:
+        return body
+    if LIST_FIELD in fields:
+        items = enumerate(fields[LIST_FIELD])
+        annexed = tuple(Annexed(item, annexes.get(f"/{LIST_FIELD}/{position}", "")) for position, item in items)
+        return body.model_copy(update={LIST_FIELD: annexed})
+    [(pointer, annex)] = annexes.items()  # any other body holds one value
+    name = pointer.removeprefix("/")
+    return body if fields[name] is None else body.model_copy(update={name: Annexed(fields[name], annex)})
 
 
 def _key_of(request: Request) -> str | None:

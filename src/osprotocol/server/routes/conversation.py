@@ -13,7 +13,8 @@ from osprotocol._client.responder import call_of
 from osprotocol._foundation import limits
 from osprotocol._values.annex import annex_of, without_annex
 from osprotocol._values.json import digest, encode
-from osprotocol.protocol._wire import Wire
+from osprotocol._values.notes_field import with_notes
+from osprotocol.protocol._wire import TypeNotes, Wire
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
@@ -31,6 +32,7 @@ class PublishedState(Wire):
     """What a run has published, by name."""
 
     state: dict[str, Any]
+    notes: TypeNotes = None
 
 
 class CallBody(Wire):
@@ -47,6 +49,7 @@ class CallBody(Wire):
     value: Any = None
     id: str | None = Field(default=None, min_length=1, max_length=limits.IDEMPOTENCY_KEY_CHARACTERS)
     timeout_ms: int | None = Field(default=None, ge=1)
+    notes: TypeNotes = None
 
 
 class CallReply(Wire):
@@ -61,13 +64,15 @@ class CallReply(Wire):
     id: str
     pending: bool
     result: Any = None
+    notes: TypeNotes = None
 
 
 @router.get("/runs/{run_id}/state", responses=responses_of(PublishedState, *RUN_LOOKUP_ERRORS))
 async def get_state(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Read what a run has published."""
     state = await here.engine.state(run_id)
-    return reply(b'{"state":%b}%b' % (without_annex(state), annex_of(state).encode()))
+    body = b'{"state":%b}%b' % (without_annex(state), annex_of(state).encode())
+    return reply(with_notes(body, {"/state": state}))
 
 
 @router.post("/runs/{run_id}/calls", responses=responses_of(CallReply, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.CallError))
@@ -87,5 +92,6 @@ async def call_run(
             async with asyncio.timeout(None if timeout_s else _HELD_MS / 1_000):
                 result = await here.engine.call(run_id, call, timeout_s)
     except TimeoutError:
-        return reply(CallReply(id=str(call.id), pending=True))
-    return reply(b'{"id":%b,"pending":false,"result":%b}' % (encode(call.id).encode(), result))
+        return reply(b'{"id":%b,"pending":true,"result":null}' % encode(call.id).encode())
+    answer = b'{"id":%b,"pending":false,"result":%b}' % (encode(call.id).encode(), result)
+    return reply(with_notes(answer, {"/result": result}))

@@ -14,6 +14,7 @@ from osprotocol import errors as e
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.votes import identity
 from osprotocol._values.json import digest
+from osprotocol._values.notes_field import NOTES
 from osprotocol._values.redaction import redact
 from osprotocol.protocol._wire import GivenInstant, Wire, json_of
 from osprotocol.protocol.audit import Decision
@@ -147,6 +148,7 @@ async def _me(here: ScopedState) -> Me:
         away=None if user is None else user.away,
         via=who.via,
         workflows=None if who.workflows is None else tuple(sorted(who.workflows)),
+        features=(NOTES,),
     )
 
 

@@ -22,6 +22,7 @@ from osprotocol._store import successors
 from osprotocol._values.annex import Annexed
 from osprotocol._values.attachments import detach, with_files
 from osprotocol._values.json import encode
+from osprotocol._values.notes_field import with_notes
 from osprotocol._values.problems import find_problem
 from osprotocol.documents import UNKNOWN_TYPE
 from osprotocol.engine import RequestFilter, every
@@ -105,7 +106,11 @@ async def list_inbox(
 async def get_request(request_id: str, here: Here, who: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
     request = await here.engine.whole(await here.engine.find_request(request_id))
-    return reply(json_of(request) + request._annex.encode())
+    if not request._annex:
+        return reply(request)
+    name = "payload" if request.kind == "approval" else "answer"
+    value = encode(getattr(request, name)) + request._annex
+    return reply(with_notes(json_of(request) + request._annex.encode(), {f"/{name}": value}))
 
 
 @router.get(

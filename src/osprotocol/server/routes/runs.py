@@ -18,6 +18,7 @@ from osprotocol._client.calling_run import given_run_id
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import check_id, derived_id
 from osprotocol._text.dates import compact_date
+from osprotocol._values.notes_field import with_notes
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter, Update
 from osprotocol.execution import Execution
@@ -255,9 +256,20 @@ async def list_steps(
 @router.get(
     "/runs/{run_id}/values/{digest}", responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.ValueNotFoundError, kind=JSON)
 )
-async def get_value(run_id: str, digest: str, here: Here, who: Reader) -> Response:
+async def get_value(
+    run_id: str,
+    digest: str,
+    here: Here,
+    who: Reader,
+    notes: Annotated[bool, Query(description="Return an object with the ``value`` and its ``notes``.")] = False,
+) -> Response:
     """Get all of a value over 64 KiB, by the ``digest`` in ``large``. Viewers get only results up to 1 MiB."""
     parts = here.engine.read_value(run_id, digest)
+    headers = {"Content-Disposition": f'attachment; filename="{digest[:12]}.json"'}
+    if notes:
+        value = b"".join([part async for part in parts])
+        wrapped = await asyncio.to_thread(with_notes, b'{"value":%b}' % value, {"/value": value})
+        return Response(wrapped, headers=headers, media_type=JSON)
     first = await anext(parts)  # an error is answered as one
 
     async def body() -> AsyncIterator[bytes]:
@@ -265,7 +277,6 @@ async def get_value(run_id: str, digest: str, here: Here, who: Reader) -> Respon
         async for part in parts:
             yield part
 
-    headers = {"Content-Disposition": f'attachment; filename="{digest[:12]}.json"'}
     return StreamingResponse(body(), headers=headers, media_type=JSON)
 
 
