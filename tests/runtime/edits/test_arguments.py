@@ -59,7 +59,7 @@ async def edit(app, old, new, options="", how="step"):
 def without_names(monkeypatch):
     """Steps get the records that release 0.3.0 wrote."""
     complete = describe.DescribedStep.complete
-    monkeypatch.setattr(describe.DescribedStep, "complete", lambda call: (complete(call), setattr(call, "names", "")))
+    monkeypatch.setattr(describe.DescribedStep, "complete", lambda call: (complete(call), setattr(call, "names", None)))
 
 
 @pytest.mark.parametrize("how", CALLS)
