@@ -531,7 +531,9 @@ class Transaction(ABC):
         keeps_row = light and before and state.policy is before.policy and state.retrying == before.retrying
         if not keeps_row:
             altered.is_rewritten = True
-            self._stage_queues(state, before)
+            former_queue = None if before is None else before.line
+            if state.line is not None or former_queue is not None:
+                self._stage_queues(state, former_queue, is_new=before is None)
         for event in events:
             altered.events.append(event)
             self._rows.append((key, event))
@@ -540,14 +542,13 @@ class Transaction(ABC):
         if decision.requests:
             self._stage_requests(decision.requests)
 
-    def _stage_queues(self, state: RunState, before: RunState | None) -> None:
+    def _stage_queues(self, state: RunState, former_queue: str | None, *, is_new: bool) -> None:
         """Note the queue that a run is in and one that it has left, and whether they may have a run to admit."""
         if state.line is not None:
             self._keys_by_queue.setdefault(state.line, {})[state.key] = None
             holds_no_slot = state.placed_at is None or state.ended_at is not None
             if holds_no_slot:
-                self.changed_queues[state.line] = before is not None or self.changed_queues.get(state.line, False)
-        former_queue = None if before is None else before.line
+                self.changed_queues[state.line] = not is_new or self.changed_queues.get(state.line, False)
         if former_queue is not None and former_queue != state.line:
             self._keys_by_queue.setdefault(former_queue, {})[state.key] = None
             self.changed_queues[former_queue] = True

@@ -36,6 +36,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
 from osprotocol.engine import Acting, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
+from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.workflow import Workflow
 
@@ -89,17 +90,22 @@ class StartCommands:
             has_declared_timeout=None if declared.timeout is None else options.timeout is None,
             format=old_workers.format_of_start(workflow, data, options),
         )
-        start = _with_functions(start, options, declared)
-        start = _with_limit(start, workflow, data, options)
-        return self._with_lifetime(start, options.expires or declared.expires, workflow._keep_ms)
+        return self._with_rare_options(start, workflow, data, options)
 
-    def _with_lifetime(self, start: c.Start, expires: datetime | timedelta | None, keep_ms: int | None) -> c.Start:
-        """Add by when the run must begin, and how long it is kept after its end."""
-        if expires is None and keep_ms is None:
-            return start
-        expires_at = None if expires is None else max(1, self._instant(expires))  # 0 means "not"
-        keep_us = None if keep_ms is None else max(keep_ms * US_PER_MS, DELETE_EVERY_US)
-        return start._replace(expires_at=expires_at, keep_us=keep_us)
+    def _with_rare_options(
+        self, start: c.Start, workflow: Workflow[..., Any], data: bytes, options: RunOptions
+    ) -> c.Start:
+        """Add what most runs lack: functions that decide about the run, a limit, an expiry and ``keep``."""
+        declared = workflow.options
+        if options.retry or options.cancel or declared.cancel:
+            start = _with_functions(start, options, declared)
+        if limit := options.limit or declared.limit:
+            start = _with_limit(start, workflow, data, limit, is_declared=options.limit is None)
+        if expires := options.expires or declared.expires:
+            start = start._replace(expires_at=max(1, self._instant(expires)))  # 0 means "not"
+        if workflow._keep_ms is not None:
+            start = start._replace(keep_us=max(workflow._keep_ms * US_PER_MS, DELETE_EVERY_US))
+        return start
 
     def _instant(self, moment: datetime | timedelta) -> int:
         if isinstance(moment, timedelta):
@@ -154,13 +160,12 @@ def _under_current_span() -> str | None:
     return context and under(context)
 
 
-def _with_limit(start: c.Start, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> c.Start:
+def _with_limit(
+    start: c.Start, workflow: Workflow[..., Any], data: bytes, limit: Limit, *, is_declared: bool
+) -> c.Start:
     """Add the queue in which the run waits for its limit, and where that limit comes from."""
-    limit = options.limit or workflow.options.limit
-    if limit is None:
-        return start
     queue = admission.queue_of(workflow, data, limit)
-    if options.limit is None:
+    if is_declared:
         return start._replace(line=queue, limit_source=admission.source_of(workflow, limit))
     former_queue = unsorted_sets.former_queue(queue, workflow, data, limit)
     return start._replace(line=queue, limit_source=OWN_LIMIT, former_line=former_queue)
@@ -168,8 +173,6 @@ def _with_limit(start: c.Start, workflow: Workflow[..., Any], data: bytes, optio
 
 def _with_functions(start: c.Start, given: RunOptions, declared: RunOptions) -> c.Start:
     """Add what other processes must know about ``before_cancel`` and ``should_retry``, which cannot be stored."""
-    if not (given.retry or given.cancel or declared.cancel):
-        return start
     is_judged = any(cancel and cancel.before_cancel for cancel in (given.cancel, declared.cancel))
     return start._replace(judged=is_judged, start_functions=_deciding_functions(given, declared))
 

@@ -239,7 +239,7 @@ class Claimer:
         workflow = known_workflows().get(start.workflow)
         if workflow is None or not host.accepts or host.key is None:
             return None
-        if not self._serves(start.queue or workflow.queue):
+        if host.queues is not None and (start.queue or workflow.queue) not in host.queues:
             return None
         if self.selected is not None and start.workflow not in self.selected:
             return None
@@ -253,9 +253,6 @@ class Claimer:
         if may_be_held and self._hold_on(transaction, decide(None, start, transaction.now).state):
             return None
         return c.Claim(host.key, workflow.code, workflow._edition)
-
-    def _serves(self, queue: str) -> bool:
-        return self._host.queues is None or queue in self._host.queues
 
     def is_paused(self, run: RunState, load: Load) -> bool:
         """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""
@@ -313,7 +310,7 @@ class Claimer:
         is_left_to_others = self._host.left.get(run.key) == run.event
         if is_left_to_others or run.format > NEWEST_FORMAT:
             return False
-        if not self._serves(run.queue or workflow.queue):
+        if self._host.queues is not None and (run.queue or workflow.queue) not in self._host.queues:
             return False
         may_be_held = self.pauses or run.expires_at
         if may_be_held and self._hold_on(transaction, run):
