@@ -98,10 +98,9 @@ DOORS = {
     "pydantic_ai": ("agents/",),
 }
 
-# Fields whose owner is not in the file of their class: those of `Branch` and `Wait`, of `Recorded`, and of `Scope`.
+# Fields whose owner is not in the file of their class: those of `Branch` and `Wait`, and of `Scope`.
 OWNED_ELSEWHERE = {
     "core/scheduler.py": ("task", "wait", "step", "is_foreign", "position", "is_queued"),
-    "replay.py": ("begun", "completed", "key", "retries"),
     "calls/identity.py": ("parts_read",),
     "calls/surroundings.py": ("parts_read",),
 }
@@ -198,11 +197,37 @@ def test_the_state_of_the_interpreter_is_assigned_only_by_its_owner() -> None:
     found = {
         (path, node.attr)
         for path, own in declared.items()
+        if not path.startswith("_runtime/replay/")  # it builds the history and its records; see the next test
         for node in ast.walk(tree_of(SRC / path))
         if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and node.attr in state - own
         if path.startswith(parts) or re.search(r"attempt|claim\b|branch|hosted|step\b", dotted(node.value))
     }
     assert found == {(f"_runtime/{path}", name) for path, names in OWNED_ELSEWHERE.items() for name in names}
+
+
+def test_history_and_cursor_are_changed_only_through_their_methods() -> None:
+    field = re.compile(r"(.*[._])?(history|cursor|kept)\.(?!reusable|undone|counts)[\w.]+")
+    changing = [
+        place(path, node)
+        for path in sources()
+        if inside(path).startswith(("_runtime/", "_engine/", "testing/")) and path.parent.name != "replay"
+        for node in changed_in(path)
+        if field.fullmatch(dotted(node))
+    ]
+    assert not changing
+
+
+def changed_in(path: Path) -> Iterator[ast.expr]:
+    """The attributes that a file assigns, and the containers whose items it adds or removes."""
+    mutators = {"add", "append", "clear", "discard", "extend", "pop", "remove", "setdefault", "update"}
+    for node in ast.walk(tree_of(path)):
+        match node:
+            case ast.Attribute(ctx=ast.Store() | ast.Del()):
+                yield node
+            case ast.Subscript(ctx=ast.Store() | ast.Del()):
+                yield node.value
+            case ast.Call(func=ast.Attribute(attr=method, value=container)) if method in mutators:
+                yield container
 
 
 def attributes_in(path: Path) -> Iterator[str]:

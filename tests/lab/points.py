@@ -31,7 +31,7 @@ from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations import child_outcomes, children, steps
 from osprotocol._runtime.operations.step_try import Try
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.store import Store
@@ -86,7 +86,7 @@ CALLS = (
     Call("a timeout is judged", Completer, "judge_timeout"),
     Call("a cancel is judged", Completer, "judge_cancel"),
     Call("a run leaves memory", Residence, "_unwind"),
-    Call("an answer is handed out", Replay, "note_answer"),
+    Call("an answer is handed out", History, "note_answer"),
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),
     Call("a command is acknowledged", EmbeddedEngine, "execute"),

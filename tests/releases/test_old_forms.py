@@ -25,7 +25,7 @@ from osprotocol import (
 )
 from osprotocol._compat import attempt as old_attempt
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol.testing.watching import Placed
 from osprotocol.workflow import served_workflow
 from tests.releases import surface
@@ -403,7 +403,7 @@ async def test_current_client_is_the_connected_one():
 async def test_every_member_that_a_released_attempt_had_leads_to_a_part():
     entries = surface.recorded("f22270a5", "python")
     async with testing.connect() as client:
-        attempt = Placed(client._engine.worker, None, RunState(id="run"), Replay())
+        attempt = Placed(client._engine.worker, None, RunState(id="run"), History())
         paths = [word.rpartition("=")[2] for word in f"{old_attempt._METHODS} {old_attempt._COROUTINES}".split()]
         names = [name.rpartition(".")[2] for name in entries if ":Placed." in name]
         assert [name for name in names if not hasattr(attempt, name)] == ["places"]  # its subclasses set that

@@ -15,7 +15,8 @@ from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.replay.reader import read_journal
 from osprotocol.testing import VirtualClock
 
 
@@ -37,14 +38,14 @@ class Rig:
         owner.writer = SimpleNamespace(round=0, put=lambda write, lazy: self.writes.append(write))
         owner.store = Mock()
         owner.keep_warm.return_value = False
-        self.replay = read_journal(events_of(*records))
+        self.cursor = ReplayCursor(read_journal(events_of(*records)))
         workflow = SimpleNamespace(name="flow", strict=strict)
         self.claim = Claim(owner, workflow, RunState(id="run", key=1, epoch=1, owner=1, event=2, **state))
         self.scheduler = Scheduler(self.claim, self.pump)
-        self.gate = Gate(self.scheduler, self.replay)
-        self.out = WriteBuffer(self.scheduler, self.replay)
-        self.residence = Residence(self.gate, self.out, self.replay)
-        self.journal = Journal(self.replay, self.gate, self.out, self.residence)
+        self.gate = Gate(self.scheduler, self.cursor)
+        self.out = WriteBuffer(self.scheduler, self.cursor)
+        self.residence = Residence(self.gate, self.out, self.cursor)
+        self.journal = Journal(self.cursor, self.gate, self.out, self.residence)
         self.cancellation = Cancellation(self.journal, self.gate)
         self.diagnostics = Diagnostics(self.scheduler)
 

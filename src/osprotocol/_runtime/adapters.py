@@ -36,9 +36,9 @@ from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
 from osprotocol._runtime.operations.tool_calls import MarkerStorage, next_storage
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import STOPPED_TURN
 from osprotocol._runtime.shared_state import SharedState
-from osprotocol._runtime.stored.markers import WHOLE_RUN, AdapterPath, ToolCall, Verdict, parse_marker
+from osprotocol._runtime.stored.events import SKIPPED_ANSWER, STOPPED_TURN
+from osprotocol._runtime.stored.markers import WHOLE_RUN, AdapterPath, ToolCall, Verdict
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import decode, encode
@@ -51,8 +51,8 @@ T = TypeVar("T")
 _GONE = "the run no longer runs here"
 _STEP_ORIGIN = "osprotocol.agents._hosted", "as_step.<locals>.run"
 """The module and name of the function of every adapter's step. Stored digests cover them, so they never change."""
-_SKIPPED_ANSWER = "osprotocol skipped answer", None
-"""The name and digest under which a person accepts that a step continues without its answer."""
+_SKIPPED_ANSWER = SKIPPED_ANSWER, None
+"""The name and digest of that accept."""
 
 # ---------------------------------------------------------------------- the run
 
@@ -82,12 +82,12 @@ class WorkflowRun:
     @property
     def retry_id(self) -> str:
         """A text that is the same in every pass until the run is retried."""
-        return f"{self._attempt.claim.id} {self._attempt.replay.retry_event}"
+        return f"{self._attempt.claim.id} {self._attempt.history.retry_event}"
 
     @property
     def has_more_to_replay(self) -> bool:
         """Whether the journal has an operation that the code has yet to call, or to get the outcome of."""
-        return self._attempt.replay.expected is not None
+        return self._attempt.cursor.expected is not None
 
     @property
     def has_new_outcome(self) -> bool:
@@ -101,20 +101,20 @@ class WorkflowRun:
 
     def past_operations(self) -> Iterator[PastOperation]:
         """Yield the operations that have a position in the journal."""
-        return _past(self._attempt, self._attempt.replay.recorded.values())
+        return _past(self._attempt, self._attempt.history.recorded.values())
 
     def last_replayed(self) -> PastOperation | None:
         """Return the operation whose outcome was replayed last."""
-        return _past_or_none(self._attempt, self._attempt.replay.last_delivered)
+        return _past_or_none(self._attempt, self._attempt.cursor.last_delivered)
 
     def reusable_approvals(self) -> Iterator[PastOperation]:
         """Yield the approvals that a retry has set aside, and may still reuse."""
-        return _past(self._attempt, self._attempt.replay.reusable.with_name("request", "approval"))
+        return _past(self._attempt, self._attempt.history.reusable.with_name("request", "approval"))
 
     def earlier_tries(self, running: AgentStep) -> list[PastOperation]:
         """Return the steps that earlier passes began with the idempotency key of a running one."""
-        replay = self._attempt.replay
-        records = (replay.recorded.get(running.position), *replay.interrupted.values(), *replay.displaced.values())
+        history = self._attempt.history
+        records = (history.recorded.get(running.position), *history.interrupted.values(), *history.displaced.values())
         begun = _past(self._attempt, filter(None, records))
         return [earlier for earlier in begun if earlier.idempotency_key == running.idempotency_key]
 
@@ -127,19 +127,19 @@ class WorkflowRun:
 
         def look() -> Upcoming:
             position = f"{branch.prefix}{branch.count + 1}"
-            first = _past_or_none(attempt, attempt.replay.recorded.get(position))
-            second = _past_or_none(attempt, attempt.replay.recorded.get(after(position)))
-            return Upcoming(first, second, attempt.replay.has_passed(position))
+            first = _past_or_none(attempt, attempt.history.recorded.get(position))
+            second = _past_or_none(attempt, attempt.history.recorded.get(after(position)))
+            return Upcoming(first, second, attempt.history.has_passed(position))
 
         return look
 
     def has_call_records(self) -> bool:
         """Return whether the journal has the full record of any tool call."""
-        return any(isinstance(parse_marker(name), ToolCall) for _, name in self._attempt.replay.patches)
+        return any(self._attempt.history.markers.of(ToolCall))
 
     def has_verdict_records(self) -> bool:
         """Return whether it has a record that is only a verdict."""
-        return any(isinstance(parse_marker(name), Verdict) for _, name in self._attempt.replay.patches)
+        return any(self._attempt.history.markers.of(Verdict))
 
     def local(self, kind: type[T]) -> T:
         """Return this pass's instance of a class in which an adapter keeps its state."""
@@ -252,12 +252,12 @@ class PastOperation:
     @property
     def is_position_kept(self) -> bool:
         """Whether the journal still has an operation at its position. A retry frees positions."""
-        return self.position in self._attempt.replay.recorded
+        return self.position in self._attempt.history.recorded
 
     @property
     def is_set_aside(self) -> bool:
         """Whether a retry has taken it from its position, which another operation may have now."""
-        return self._attempt.replay.recorded.get(self.position) is not self._record
+        return self._attempt.history.recorded.get(self.position) is not self._record
 
     @property
     def is_from_other_code(self) -> bool:
@@ -410,7 +410,7 @@ class AgentHost:
 
     def takes_new_path(self, place: Any, *, is_recorded: bool) -> bool:
         """Return False if release 0.2.0 may have come to a place. The answer is the same in every pass."""
-        return self._numbering.takes_patch(AdapterPath(digest_of_data(place)).name, is_recorded=is_recorded)
+        return self._numbering.takes_new_path(AdapterPath(digest_of_data(place)), is_recorded=is_recorded)
 
     def label(self, kind: str, content: Any, proposed: str) -> str:
         """Return the label that something had in earlier passes, or `proposed`. The task is now about its content."""

@@ -19,8 +19,6 @@ from osprotocol.errors import _prices
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.workflow import Workflow
 
-CRASH = "osprotocol crash"
-"""The name under which a person accepts changed code after a crash."""
 EXCUSED = (
     "a worker of an earlier release was lost, and the workflow's code or an installed package has changed since; "
     f"the run continues, but {_prices.ACCEPT_AFTER_CRASH}"

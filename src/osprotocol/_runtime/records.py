@@ -127,6 +127,21 @@ class Recorded:
         return last
 
     @property
+    def start_record(self) -> Event:
+        """The newest record of its start. For most steps, that is the record of their outcome."""
+        return self.begun or self.last
+
+    @property
+    def started_at(self) -> int:
+        """When it began."""
+        return self.start_record.started_at or self.start_record.at
+
+    @property
+    def request_id(self) -> str:
+        """The id of a request that has `begun`."""
+        return str(decode(self.start_record.value)["requestId"])
+
+    @property
     def position(self) -> str:
         """Its position in the code."""
         return self.last.position or ""
@@ -183,6 +198,11 @@ class Recorded:
             return False
         return bool(failure.get(CUT_OFF, self.was_withdrawn or failure.get("code") in _CUT_OFF_CODES))
 
+    @property
+    def was_withdrawn_in_doubt(self) -> bool:
+        """Whether it is such a step, and was withdrawn while it executed."""
+        return self.begun is not None and self.has_unknown_effect and self.was_withdrawn
+
     def put_in_doubt(self) -> None:
         """Drop the failure of such a step, so that a person is asked for its outcome."""
         self.begun = self.last._replace(type="step.started", value=None)
@@ -201,6 +221,14 @@ class Recorded:
         """Whether nothing depends on it: a step that has only failed, or a request whose answer no code saw."""
         begun = self.begun.type if self.begun is not None else ""
         return self.completed is None and (self.kind == "request" or begun in ("step.retrying", "step.postponed"))
+
+    def is_same_call(self, other: Recorded) -> bool:
+        """Return whether another record has the same name and digest."""
+        return (self.name, self.digest) == (other.name, other.digest)
+
+    def gives_way_to(self, newer: Recorded) -> bool:
+        """Return whether a newer record at its position is of a call with which changed code has replaced it."""
+        return self.is_tentative and not self.is_same_call(newer)
 
     @property
     def is_interrupted(self) -> bool:

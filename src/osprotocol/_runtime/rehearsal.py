@@ -20,7 +20,8 @@ from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute
-from osprotocol._runtime.replay import Replay, read_journal
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol.workflow import Workflow
 
@@ -51,8 +52,9 @@ class ReplayCheck(Attempt):
     _buffer, _claim = _DiscardingBuffer, _QuietClaim
 
     def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
-        replay = read_journal(events, Replay(edition_by_former=workflow._edition_by_former))
-        super().__init__(worker, workflow, state, replay)
+        history = History()
+        JournalReader(history, workflow._edition_by_former).read(events)
+        super().__init__(worker, workflow, state, history)
         self.gate.hold("check")
         self.differences: list[Difference] = []
         self.problem: str | None = None
@@ -81,9 +83,9 @@ class ReplayCheck(Attempt):
         """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
         if self.scheduler.runnable or self.claim.is_over or "spreading" in self.gate.holds:
             return
-        if not self.replay.is_over or self.replay.unclaimed:
+        if not self.cursor.is_caught_up:
             self._replay_next()
-        elif self.replay.crashes and self.scheduler.busy:
+        elif self.history.crashes and self.scheduler.busy:
             return  # hosted code is on its way to the call that may be in doubt
         elif all(branch.wait is not None for branch in self.scheduler.branches.values()):
             self.residence.leave(None)
@@ -141,8 +143,7 @@ class Rehearsal(ReplayCheck):
     @property
     def distance(self) -> tuple[bool, int]:
         """Whether code and records differ, and how many records the code does not claim as they are."""
-        replay = self.replay
-        left = len(replay.order) - replay.cursor + len(replay.unclaimed) + len(self.matcher.replaced)
+        left = self.cursor.remaining + len(self.matcher.replaced)
         differences = sum("interrupted" not in one.values for one in self.differences)  # a crash proves no patch
         return differences > 0, left + differences + self.matcher.loose
 
@@ -158,7 +159,7 @@ async def rehearse(worker: Host, workflow: Workflow[..., Any], state: RunState, 
         outcome = last.distance, tuple((one.text, one.accept) for one in last.differences), *last.matcher.new_calls
         is_promising = last.distance <= best.distance and outcome not in seen
         seen.add(outcome)
-        for assumed in (last.assumed | {name} for name in reversed(last.replay.declined) if is_promising):
+        for assumed in (last.assumed | {name} for name in reversed(last.cursor.declined) if is_promising):
             if assumed not in tried:
                 untried.setdefault(assumed, (last.distance, len(assumed)))
         if not untried:

@@ -100,6 +100,6 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     # A rehearsal does not get past a wait whose end the journal lacks.
     is_unseen = any(crash.ended and not crash.is_excused(workflow) for crash in killed.crashes)
     stops_if_killed = run.problem is None and (is_unseen or bool(killed.differences))
-    asks_anew = any(run.replay.recorded[position].kind == "request" for position in run.matcher.replaced)
+    asks_anew = any(run.history.recorded[position].kind == "request" for position in run.matcher.replaced)
     edits = tuple({one.edit or one.remedy: one for one in run.differences}.values())
     return ReplayResult(state.id, state.workflow, run.problem, run.difference, asks_anew, edits, stops_if_killed)

@@ -35,7 +35,7 @@ class _Replayed(Placed, ReplayCheck):
         self.ended_with: Leaves | None = None
 
     def pump(self) -> None:
-        if not (self.scheduler.busy and self.replay.is_over):  # else hosted code is on its way to its end
+        if not (self.scheduler.busy and self.cursor.is_over):  # else hosted code is on its way to its end
             super().pump()
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:

@@ -18,7 +18,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
 from osprotocol._runtime.hosting.hosted import IdleChecks
-from osprotocol._runtime.replay import COMPLETIONS
+from osprotocol._runtime.stored.events import COMPLETIONS
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation, Transaction

@@ -16,7 +16,7 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.testing.leaves import Leaves, leaves_of
@@ -131,9 +131,9 @@ class Watched(Placed):
     """An attempt that takes notes, and calls stand-ins."""
 
     def __init__(
-        self, notes: Notes, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: Replay
+        self, notes: Notes, worker: Host, workflow: Workflow[..., Any], state: RunState, history: History
     ) -> None:
-        super().__init__(worker, workflow, state, replay)
+        super().__init__(worker, workflow, state, history)
         self._notes, self.places = notes, notes.places
         self.intercept = self._intercept
         if notes.variables is not None:
@@ -144,7 +144,7 @@ class Watched(Placed):
         state, runs = self.claim.state, self._notes.runs
         started_at = self._notes.starts.get(state.id, "")
         above = started_at if state.parent_id is None else f"{runs[state.parent_id]}/{state.position}"
-        self.run = runs[state.id] = f"{above}@{self.replay.chapter}"
+        self.run = runs[state.id] = f"{above}@{self.history.chapter}"
         super().start(code)
 
     def stop_for_mismatch(self, difference: Difference) -> None:

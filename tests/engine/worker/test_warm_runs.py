@@ -14,8 +14,8 @@ from pydantic import BaseModel
 from osprotocol import Context, Timeout, step, testing, workflow
 from osprotocol._engine.worker import journal_loader
 from osprotocol._foundation import limits
-from osprotocol._runtime.core import journal
 from osprotocol._runtime.core.cleanup import has_cleanup
+from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._store.reader import Reader
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
 from tests.processes.waiting import until
@@ -575,13 +575,13 @@ async def test_many_branches_are_replayed_in_several_rounds_and_in_their_first_o
 
 
 async def test_a_long_journal_is_read_in_several_rounds(monkeypatch):
-    read, read_journal = Counter(), journal.read_journal
+    read, read_page = Counter(), JournalReader.read
     monkeypatch.setattr(journal_loader, "_PAGE", 20)
     async with counting_rounds() as now, testing.connect(autojump=False) as client:
         execution = await parked_chat(client)
         client._engine.worker.warm.clear()
-        noting = lambda page, replay: read.update({now(): len(page)}) or read_journal(page, replay)  # noqa: E731
-        monkeypatch.setattr(journal, "read_journal", noting)
+        noting = lambda reader, page: read.update({now(): len(page)}) or read_page(reader, page)  # noqa: E731
+        monkeypatch.setattr(JournalReader, "read", noting)
         await say(execution, "bye")
         assert await execution.result == ["x"] * LONG
     assert max(read.values()) == 20 < read.total()

@@ -18,7 +18,8 @@ from osprotocol._engine.views.events import wire_event
 from osprotocol._engine.views.steps import StepRecords
 from osprotocol._lifecycle.schema import problems_in
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.retry_plan import plan_retry
 from osprotocol._store.transaction import checksum
 from osprotocol._values.json import encode
 from osprotocol._values.parsing import parse
@@ -232,10 +233,10 @@ def read_records(data: bytes) -> bool:
         events.append(Event(number, 1, kind or "", known, position, name, digest, None, value))
         if events[-1].value is not None and checksum(7, events[-1]) == checksum(7, events[-1]._replace(value="other")):
             raise Violation(f"the checksum does not cover {value!r:.100}")
-    replay = read_journal(events)
-    if len(replay.order) > len(events) or any(one.kind == "" for one in replay.recorded.values()):
-        raise Violation(f"more was read than is there: {replay!r:.200}")
-    replay.after_failure(())
+    history = read_journal(events)
+    if len(history.order) > len(events) or any(one.kind == "" for one in history.recorded.values()):
+        raise Violation(f"more was read than is there: {history!r:.200}")
+    plan_retry(history, ())
     return True
 
 

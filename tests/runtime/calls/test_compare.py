@@ -10,7 +10,8 @@ from osprotocol._runtime.calls.compare import Matcher
 from osprotocol._runtime.calls.describe import Caller, DescribedStep
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.calls.mismatch import difference_of
-from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.replay.reader import read_journal
 from osprotocol.workflow import step_definition
 from tests.runtime.rig import completed, events_of
 
@@ -21,8 +22,8 @@ def pay(account: str, cents: int) -> int:
 
 def caller_of(*records, code="old"):
     workflow = SimpleNamespace(function=pay, code=code, _edition=code, version=None, _is_task=False)
-    replay, hosting = read_journal(events_of(*records)), ContextVar("hosting", default=None)
-    return Caller(workflow, "run", replay, SimpleNamespace(seen=0), copy_context(), hosting)
+    history, hosting = read_journal(events_of(*records)), ContextVar("hosting", default=None)
+    return Caller(workflow, "run", history, ReplayCursor(history), SimpleNamespace(seen=0), copy_context(), hosting)
 
 
 def payment(caller, position="1", cents=5):
@@ -40,7 +41,7 @@ FORGOTTEN = "run.retrying", None, None, None, '{"forgotten":["1"],"offered":[]}'
 
 def test_the_same_call_gets_its_record():
     caller = caller_of(PAID)
-    assert Matcher(caller).compare("1", payment(caller)) is caller.replay.recorded["1"]
+    assert Matcher(caller).compare("1", payment(caller)) is caller.history.recorded["1"]
 
 
 def test_a_conflict_names_the_argument_that_differs():

@@ -6,6 +6,7 @@ import pytest
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.markers import CountedDraws
 from osprotocol.errors import FencedError, StorageFullError
 from tests.runtime.rig import Rig, completed
 
@@ -60,10 +61,10 @@ async def test_a_fenced_attempt_records_nothing():
         rig.journal.record(OUTCOME)
 
 
-async def test_a_patch_is_recorded_once_and_after_its_format():
+async def test_a_marker_is_recorded_once_and_after_its_format():
     rig = Rig()
     for _ in range(2):
-        rig.journal.take_patch("1", "osprotocol test")
+        rig.journal.mark("1", CountedDraws())
     assert rig.sent == ["RequireFormat", "patch.taken"]
 
 
@@ -71,6 +72,6 @@ async def test_the_last_deferred_write_precedes_the_first_new_record():
     rig = Rig(completed("1"))
     for kind in ("older", "newer"):
         rig.journal.after_replay("key", partial(rig.journal.record, c.Entry(kind)))
-    rig.replay.advance()
+    rig.cursor.advance()
     rig.journal.record(OUTCOME)
     assert rig.sent == ["newer", "step.completed"]

@@ -12,7 +12,9 @@ from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import Replay, read_journal
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.retry_plan import hosted_after
 from osprotocol._store import decisions
 from osprotocol._store.directory import eligibility_of
 from osprotocol._store.queries import ALL_ROWS
@@ -65,7 +67,7 @@ class Review:
         self._warnings: dict[str, None] = {}
         self.repeats_children = False
 
-    def drop_decisions(self, source: RunState, kept: Replay) -> None:
+    def drop_decisions(self, source: RunState, kept: History) -> None:
         """Drop the decisions that the creator of the new run could not have made alone.
 
         The operations after them stay reusable, so a new approval repeats none of them.
@@ -85,7 +87,7 @@ class Review:
                 data = {"runId": _child_id(one), "repeat": "again" if one.completed is None else "fork"}
                 one.begun = (one.begun or one.last)._replace(type="child.started", value=encode(data))
                 one.completed, self.repeats_children = None, True
-        later = dict.fromkeys((*behind(kept.recorded, dropped), *kept.begun_after(dropped)))
+        later = dict.fromkeys((*behind(kept.recorded, dropped), *hosted_after(kept, dropped)))
         kept.set_aside(sorted(dropped), [at for at in later if at not in dropped])
 
     def has_decisions(self, run: RunState) -> bool:
@@ -100,7 +102,7 @@ class Review:
         for text in list(self._warnings)[:_MOST_WARNINGS]:
             self._transaction.log(LogRow(key, self._transaction.now, "warning", text, 1))
 
-    def _records_of(self, run: RunState, replay: Replay) -> list[Recorded]:
+    def _records_of(self, run: RunState, history: History) -> list[Recorded]:
         """Return a run's requests and child runs, and note the decisions of its earlier chapters."""
         transaction = self._transaction
         if past := [one for one in _of_past_chapters(transaction, run) if _was_passed(one) or one.status == "answered"]:
@@ -108,7 +110,7 @@ class Review:
             what = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
             more = f" and {len(past) - 1} before it" if len(past) > 1 else ""
             self._warnings[f"this run rests on {what}{more}: earlier chapters do not ask again"] = None
-        records = [one for one in (*replay.recorded.values(), *replay.reusable) if one.kind in ("request", "child")]
+        records = [one for one in (*history.recorded.values(), *history.reusable) if one.kind in ("request", "child")]
         ids = ((_child_id(one),) for one in records if one.kind == "child")
         _prefetch(transaction, list(map(run_of_row, transaction.prefetch("load_run_by_id", ids))))
         return records

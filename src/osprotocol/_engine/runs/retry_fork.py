@@ -14,20 +14,13 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters, with_timeout_of
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.compat.old_journals import counts_draws, without_cancelled_children
 from osprotocol._runtime.interruptions import entries_for
 from osprotocol._runtime.records import Previous, Recorded
-from osprotocol._runtime.replay import (
-    ACCEPTED,
-    CANCEL,
-    KEY,
-    LATE,
-    PATCH,
-    POSTPONED,
-    RUN,
-    STOPPED_TURN,
-    Replay,
-    read_journal,
-)
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.retry_plan import plan_retry
+from osprotocol._runtime.stored.events import ACCEPTED, CANCEL, KEY, LATE, PATCH, POSTPONED, RUN, STOPPED_TURN
 from osprotocol._store import decisions, messages
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import LogRow, Transaction
@@ -88,7 +81,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
     kept = _kept_for_retry(state, events) if new.kind == "retry" else _kept_for_fork(copied)
     if new.kind == "retry":
         _check_children(transaction, state, kept)
-    origin["countsDraws"] = (kept if new.kind == "retry" else read_journal(events)).counts_draws(state)
+    origin["countsDraws"] = counts_draws(kept if new.kind == "retry" else read_journal(events), state)
     judge = reapproval.judge_for(transaction, new.by, new.who) if repeats else None
     review = reapproval.Review(transaction, judge or reapproval.deny_all)
     if repeats:
@@ -149,7 +142,7 @@ def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
         raise AlreadyRetriedError(error.run_id, newest.id) from None
 
 
-def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> None:
+def _check_children(transaction: Transaction, state: RunState, kept: History) -> None:
     """Reject the retry of a run whose child runs cannot be continued: each would end the new run at once.
 
     Raises:
@@ -195,7 +188,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
         "kind": "fork" if is_fork else "retry",
         "runId": earlier.id,
         "repeats": repeats,
-        "countsDraws": kept.counts_draws(earlier),
+        "countsDraws": counts_draws(kept, earlier),
         **chapters.origin_fields(earlier, repeats=repeats),
     }
     if judge is None:
@@ -217,7 +210,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     return transaction.state(start.key)
 
 
-def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
+def _kept_for_retry(state: RunState, events: list[Event]) -> History:
     """Return the records that the retry of a failed or cancelled run keeps.
 
     Raises:
@@ -230,13 +223,15 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         advice = f"its cleanup steps have run; {_USE_FORK}"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
-    before = _without_cancelled_children(events[:delivered])
-    replay = read_journal([*before, *(event for event in events[delivered:] if event.type in (LATE, POSTPONED))])
-    causes = _causes_of_end(state, replay)
+    before = without_cancelled_children(events[:delivered])
+    history = read_journal([*before, *(event for event in events[delivered:] if event.type in (LATE, POSTPONED))])
+    causes = _causes_of_end(state, history)
     if causes is not None:
-        replay.set_aside_for_operator(causes)
-    _set_aside_unfinished(replay)
-    return replay
+        plan = plan_retry(history, causes)
+        history.set_aside(plan.forgotten, plan.offered)
+        history.put_in_doubt(plan.cut_off)
+    history.set_aside_unfinished()
+    return history
 
 
 def _begun_in_cleanup(since_cancel: list[Event]) -> Iterator[str]:
@@ -249,48 +244,22 @@ def _begun_in_cleanup(since_cancel: list[Event]) -> Iterator[str]:
             yield from (step["name"] for step in decode(event.value)["steps"] if step["startedAt"] >= cancelled_at)
 
 
-def _causes_of_end(state: RunState, replay: Replay) -> tuple[str, ...] | None:
+def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
     """Return the positions of the outcomes that ended a run; None if its timeout or a cancel did."""
     details = (decode(state.error) or {}).get("details") or {}
     if "position" in details:
         return details["position"], *details.get("others", ())
     if state.status is RunStatus.FAILED and "timeoutMs" not in details:
         return ()
-    if state.cancel_by is None and (rejected := _rejected(replay)):
+    if state.cancel_by is None and (rejected := _rejected(history)):
         return (rejected,)  # so that the retry asks again
     return None
 
 
-def _set_aside_unfinished(replay: Replay) -> None:
-    """Let the operations without an outcome begin again, unless they finished late or a person must decide."""
-    for position, late in replay.late.items():
-        known = replay.recorded.get(position)
-        if known is None or known.completed is None:
-            replay.recorded.pop(position, None)
-            replay.reusable.add(late)
-    for position, one in list(replay.recorded.items()):
-        if one.completed is None and (one.kind == "child" or (one.key is not None and not one.is_in_doubt)):
-            replay.set_aside([position], [])  # a step keeps its own key: a try that timed out may have had its effect
-        elif one.completed is None and not one.is_in_doubt:
-            del replay.recorded[position]
-
-
-def _without_cancelled_children(events: list[Event]) -> list[Event]:
-    """Return the events without the child cancellations that followed this run's cancel, which releases recorded."""
-    cancelled = next((event.number for event in events if event.type == "run.cancelling"), None)
-    if cancelled is None:
-        return events
-    return [
-        event
-        for event in events
-        if event.number < cancelled or event.type != "child.completed" or decode(event.value)["status"] != "cancelled"
-    ]
-
-
-def _rejected(replay: Replay) -> str | None:
+def _rejected(history: History) -> str | None:
     """Return the position of the last approval that was delivered as not approved."""
-    for position in reversed(replay.order):
-        one = replay.recorded[position]
+    for position in reversed(history.order):
+        one = history.recorded[position]
         if one.name == "approval" and one.completed is not None and not decode(one.completed.value)["approved"]:
             return position
     return None
@@ -314,16 +283,14 @@ def _last_kept(events: list[Event], after_step: str | None) -> int:
     return ended[0].last.number
 
 
-def _kept_for_fork(events: list[Event]) -> Replay:
+def _kept_for_fork(events: list[Event]) -> History:
     """Return the records that a fork keeps: the operations that are complete in these events."""
-    replay = read_journal(events)
-    for position in [position for position, one in replay.recorded.items() if one.completed is None]:
-        del replay.recorded[position]
-    replay.interrupted, replay.crashes = {}, ()
-    return replay
+    history = read_journal(events)
+    history.drop_unfinished()
+    return history
 
 
-def _inherit(transaction: Transaction, key: int, source: RunState, events: list[Event], kept: Replay) -> None:
+def _inherit(transaction: Transaction, key: int, source: RunState, events: list[Event], kept: History) -> None:
     """Give a new run the chapter of `source`, its kept and reusable records, and the messages that these consumed."""
     chapters.continue_in_chapter(transaction, key, source.key, events)
     _warn_of_doubts(transaction, key, source, kept)
@@ -339,7 +306,8 @@ def _inherit(transaction: Transaction, key: int, source: RunState, events: list[
         transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code))
     for code, layer in _layers(kept.reusable):
         transaction.apply(key, c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code))
-    patches = tuple(c.Entry(PATCH, *patch, value=kept.patches[patch]) for patch in sorted(kept.patches, key=str))
+    values = {**kept.patches, **kept.markers.stored}
+    patches = tuple(c.Entry(PATCH, *patch, value=values[patch]) for patch in sorted(values, key=str))
     if kept.recorded or patches:
         transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
     running = (one for at, one in kept.interrupted.items() if at not in kept.late)
@@ -348,7 +316,7 @@ def _inherit(transaction: Transaction, key: int, source: RunState, events: list[
     messages.inherit_consumed(transaction, source.key, key, set(kept.recorded), {one.position for one in kept.reusable})
 
 
-def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: Replay) -> None:
+def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: History) -> None:
     """Log to a new run which of the work that it keeps may be incomplete."""
     warnings = [late.reuse_warning for late in kept.reusable if late.is_unverified]
     if cleanup_problem(source) is not None:

@@ -10,7 +10,7 @@ from typing import Any
 from osprotocol._engine.views.lists import one_of
 from osprotocol._engine.views.steps import StepRecords
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.replay import SETTING_ASIDE
+from osprotocol._runtime.stored.events import SETTING_ASIDE
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import event_of_row

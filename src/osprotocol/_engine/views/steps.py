@@ -10,7 +10,7 @@ from typing import Any
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
+from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import event_in_journal_row

@@ -22,7 +22,7 @@ from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.holds import Hold, hold_on
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
-from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.versions import Load, Peer, definitions_elsewhere, is_selected, known_in
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses

@@ -21,7 +21,8 @@ from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.retry_plan import plan_retry
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
@@ -53,7 +54,7 @@ class Completer:
         if attempt.cancellation.is_cleaning_up:
             self._end_cancelled(attempt)
             return
-        if attempt.replay.recorded and attempt.stop_if_unclaimed("it returned"):
+        if attempt.history.recorded and attempt.stop_if_unclaimed("it returned"):
             return
         try:
             dumped = attempt.task_result
@@ -82,7 +83,7 @@ class Completer:
             return
         if isinstance(error, ApprovalRejectedError):
             command = c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
-        elif attempt.replay.crashes and attempt.stop_before_failure():
+        elif attempt.history.crashes and attempt.stop_before_failure():
             return
         elif isinstance(error, Exception):
             command = await self._failure(attempt, error)
@@ -113,9 +114,9 @@ class Completer:
 
         def begin(transaction: Transaction) -> Any:
             decision = chapters.begin_next(
-                transaction, attempt.claim.key, attempt.claim.epoch, attempt.replay.chapter + 1, text, ended.unread
+                transaction, attempt.claim.key, attempt.claim.epoch, attempt.history.chapter + 1, text, ended.unread
             )
-            for left in attempt.replay.carried:
+            for left in attempt.history.carried:
                 note_unused(transaction, attempt.claim.key, decode(left.last.value)["requestId"])
             if is_full:
                 [(lines, _)] = transaction.rows("count_logs", attempt.claim.key)
@@ -279,11 +280,11 @@ def _info_of(error: Exception, after_ms: int | None) -> dict[str, Any]:
 def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
     """Add to a failure what needs the journal: what an automatic retry keeps, or the causes for a manual one."""
     if command.retry:
-        forgotten, offered = read_journal(transaction.journal(key)).after_failure(causes, by_itself=True)
-        return command._replace(forgotten=tuple(forgotten), offered=tuple(offered))
+        plan = plan_retry(read_journal(transaction.journal(key)), causes, is_automatic=True)
+        return command._replace(forgotten=plan.forgotten, offered=plan.offered)
     if len(causes) < 2:
         return command
-    follows, _ = read_journal(transaction.journal(key)).after_failure(causes[:1])
+    follows = plan_retry(read_journal(transaction.journal(key)), causes[:1]).forgotten
     info = decode(command.error)
     info["details"]["others"] = [cause for cause in causes if cause not in follows][:_MOST_CAUSES]
     return command._replace(error=encode(info))

@@ -9,7 +9,7 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol.workflow import Workflow
 
 _log = logging.getLogger("osprotocol")
@@ -31,14 +31,14 @@ class EarlierRuns:
         self._own_id = run_id
         self._warn()
 
-    def _on_claim(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, replay: Replay) -> Attempt:
+    def _on_claim(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, history: History) -> Attempt:
         has_begun = state.epoch > 1 or state.parent is not None
         if has_begun and state.created_at < self._since:
             with worker.errors.guard("cannot tell which earlier run continues"):
                 root = [state, *ancestors(state, worker.store.here.load)][-1]
                 self._workflow_by_run[root.id] = root.workflow
                 self._warn()
-        return self._make_attempt(worker, workflow, state, replay)
+        return self._make_attempt(worker, workflow, state, history)
 
     def _warn(self) -> None:
         others = [run_id for run_id in self._workflow_by_run if run_id != self._own_id]

@@ -33,10 +33,11 @@ async def catch_up(
         if is_warm:
             missed = await _read_missed(attempt, claimed)
         else:
+            reader = attempt.journal.new_reader()
             async for page in pages_of(attempt.worker, claimed, claimed.chapter):
                 if attempt.claim.is_over:
                     break
-                attempt.journal.load(page)
+                attempt.journal.load(reader, page)
             else:
                 await on_loaded(attempt)
     except Exception as error:  # noqa: BLE001 - a damaged record may raise anything

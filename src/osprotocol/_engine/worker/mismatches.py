@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from osprotocol._engine.worker.journal_loader import pages_of
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
@@ -9,8 +11,9 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import uses_patches
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.attention import stop_for
-from osprotocol._runtime.rehearsal import rehearse
-from osprotocol._runtime.replay import OLD_CODE, PATCH
+from osprotocol._runtime.rehearsal import Rehearsal, rehearse
+from osprotocol._runtime.stored.events import PATCH
+from osprotocol._runtime.stored.markers import OldCode
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 from osprotocol.errors import StoreError
@@ -25,10 +28,8 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
     except StoreError:
         claim.release()
         return
-    patches = [patch for patch in found.replay.patches if patch[1] in found.assumed]
-    if difference.may_replace and not found.assumed:
-        patches = [(at, OLD_CODE + name) for name, at in attempt.replay.declined.items()]
-    entries = tuple(c.Entry(PATCH, *patch) for patch in patches if patch not in attempt.replay.patches)
+    keeps_old_code = difference.may_replace and not found.assumed
+    entries = tuple(_old_code_markers(attempt) if keeps_old_code else _assumed_patches(attempt, found))
 
     def record_patches(transaction: Transaction) -> None:
         transaction.apply(claim.key, c.Record(claim.epoch, entries))
@@ -37,7 +38,21 @@ async def settle(attempt: Attempt, difference: Difference) -> None:
     if entries and not found.differences:
         attempt.out.transact(record_patches)
     else:
-        stop_for(attempt.out, attempt.residence, attempt.replay, found.difference or difference)
+        stop_for(attempt.out, attempt.residence, attempt.history, found.difference or difference)
+
+
+def _assumed_patches(attempt: Attempt, rehearsal: Rehearsal) -> Iterator[c.Entry]:
+    """Yield the missing records of the patches that a rehearsal had to take."""
+    for position, name in rehearsal.history.patches:
+        if name in rehearsal.assumed and (position, name) not in attempt.history.patches:
+            yield c.Entry(PATCH, position, name)
+
+
+def _old_code_markers(attempt: Attempt) -> Iterator[c.Entry]:
+    """Yield the missing records which confirm that the declined patches stay false."""
+    for name, position in attempt.cursor.declined.items():
+        if not attempt.history.markers.has(position, OldCode(name)):
+            yield c.Entry(PATCH, position, OldCode(name).name)
 
 
 async def find_earlier_patches(attempt: Attempt) -> None:
@@ -47,7 +62,7 @@ async def find_earlier_patches(attempt: Attempt) -> None:
         StoreError: a journal cannot be read.
     """
     claim, worker = attempt.claim, attempt.worker
-    is_edited = any(one.completed and not attempt.caller.has_written(one) for one in attempt.replay.reusable)
+    is_edited = any(one.completed and not attempt.caller.has_written(one) for one in attempt.history.reusable)
     if not (is_edited and uses_patches(claim.workflow)):
         return
     state: RunState | None = claim.state
@@ -57,7 +72,7 @@ async def find_earlier_patches(attempt: Attempt) -> None:
     elif state := await worker.readers.read_small(lambda reader: reader.find(decode(claim.state.origin)["runId"])):
         events = await _events_of(worker, state)
     if state is not None and not (found := await rehearse(worker, claim.workflow, state, events)).differences:
-        attempt.replay.note_earlier_patches(found.assumed)
+        attempt.history.note_earlier_patches(found.assumed)
 
 
 async def _events_of(worker: Host, run: RunState) -> list[Event]:

@@ -31,7 +31,7 @@ class _Copy(NamedTuple):
 
 
 def _size_of(attempt: Attempt) -> int:
-    return attempt.replay.size + attempt.claim.state.length * _EVENT_BYTES
+    return attempt.history.counts.size + attempt.claim.state.length * _EVENT_BYTES
 
 
 def _is_worth_keeping(attempt: Attempt) -> bool:

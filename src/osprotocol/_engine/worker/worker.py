@@ -37,7 +37,7 @@ from osprotocol._runtime.core.pools.process_pool import StepProcesses
 from osprotocol._runtime.core.pools.running_steps import RunningSteps
 from osprotocol._runtime.core.pools.threads import StepThreads
 from osprotocol._runtime.core.residence import Residence
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store
 from osprotocol._store.reader_pool import ReaderPool
@@ -177,11 +177,11 @@ class Worker:
         if is_read and (state.attempt > 1 or state.origin is not None):
             is_read = not uses_patches(workflow)  # see `find_earlier_patches`, which needs the phase of loading
         if attempt is None:
-            attempt = self.make_attempt(self, workflow, state, Replay(edition_by_former=workflow._edition_by_former))
+            attempt = self.make_attempt(self, workflow, state, History())
         else:
             attempt.claim.renew(state)
         if is_read:
-            attempt.journal.load(events)
+            attempt.journal.load(attempt.journal.new_reader(), events)
         self._apply_holds(attempt)
         self.attempts[state.key] = attempt
         if not is_read:

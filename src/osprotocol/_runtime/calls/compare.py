@@ -14,7 +14,7 @@ from itertools import chain, filterfalse, islice
 from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
 from osprotocol._runtime.calls.by_name import with_equal_scalars
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
-from osprotocol._runtime.calls.edits import Edit, edit_of
+from osprotocol._runtime.calls.edits import Edit, accepted_edits, edit_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.calls.mismatch import (
     INPUT,
@@ -31,13 +31,13 @@ from osprotocol._runtime.calls.mismatch import (
 )
 from osprotocol._runtime.calls.run_inputs import is_same_input
 from osprotocol._runtime.records import Recorded, ReusableRecords
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import parse_fingerprint
 from osprotocol._values.json import digest as digest_of
 from osprotocol.errors import InvalidValueError
 
 __all__ = [
-    "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "advice_for",
+    "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "accepted_edits", "advice_for",
     "after_crash", "difference_of", "is_edit_of", "is_same_input", "misfit", "uncertain_call_request",
 ]  # fmt: skip
 
@@ -60,7 +60,7 @@ class Matcher:
     """
 
     def __init__(self, caller: Caller) -> None:
-        self._caller, self._replay = caller, caller.replay
+        self._caller, self._history = caller, caller.history
         self.new_calls: dict[str, OperationCall] = {}
         self.replaced: set[str] = set()
         self.diverged: set[str] = set()
@@ -71,18 +71,18 @@ class Matcher:
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
-        caller, replay = self._caller, self._replay
-        recorded, own = replay.recorded.get(position), None
+        caller, history = self._caller, self._history
+        recorded, own = history.recorded.get(position), None
         if self.lent and (own := self._lent_as(call)) is not None:
             if recorded is not None and recorded.name == call.name and call.differing(recorded) is None:
                 del self.lent[own]
             else:
                 self.recalled |= {self.lent[own].position, position}
         if recorded is None:
-            if replay.unclaimed or replay.cursor < len(replay.order):
+            if not caller.cursor.is_caught_up:
                 self.new_calls[position] = call
             return None
-        replay.unclaimed.pop(position, None)
+        caller.cursor.claim(position)
         if recorded.borrowed is not None:
             self.lend(recorded.borrowed)
         if recorded.name == "attention" and recorded.is_attention:
@@ -102,7 +102,7 @@ class Matcher:
                 return self.lend(recorded)
             self.recalled.add(position)
         is_accepted = recorded.kind == call.kind and call.is_accepted(recorded)
-        if is_accepted and not (position in replay.unused_accepts and is_still_called(recorded, call, caller)):
+        if is_accepted and not (position in history.accepts.unused and is_still_called(recorded, call, caller)):
             return self.lend(recorded)
         if recorded.is_interrupted:
             return Conflict(recorded, parts, bool(recorded.digest) and self._may_displace(recorded, call, is_edited))
@@ -111,16 +111,18 @@ class Matcher:
 
     def _may_displace(self, interrupted: Recorded, call: OperationCall, is_edited: bool) -> bool:
         """Return whether a call may take the position of an interrupted step, whose key then follows its own call."""
-        replay = self._replay
+        history = self._history
         if interrupted.name == call.name:
             return interrupted.code is None  # in a retry, which asks before it executes the call
-        if not is_edited or replay.undone.interrupted(call.name, interrupted.position):
+        if not is_edited or history.undone.interrupted(call.name, interrupted.position):
             return True
-        has_key_elsewhere = any(one.name == call.name and one.is_interrupted for one in replay.unclaimed.values())
+        has_key_elsewhere = any(
+            one.name == call.name and one.is_interrupted for one in self._caller.cursor.unclaimed.values()
+        )
         return not has_key_elsewhere and self._caller.may_call(interrupted, call)
 
     def _was_made_before_retry(self, call: OperationCall) -> bool:
-        pools, whole = (self._replay.undone, self._replay.reusable), next(call.spelled_digests())
+        pools, whole = (self._history.undone, self._history.reusable), next(call.spelled_digests())
         return any(any(one.with_arguments(call.name, whole, call.kind)) for one in pools)
 
     def _lent_as(self, call: OperationCall) -> Hashable | None:
@@ -152,25 +154,25 @@ class Matcher:
     def replace(self, position: str) -> None:
         """Settle a conflict in favour of the call."""
         self.replaced.add(position)
-        self._replay.replace(position)
+        self._history.replace(position)
 
     # ------------------------------------------------------------ after a retry
 
     def find_undone(self, call: DescribedStep) -> Match | None:
         """Return the step without a result that a call executes again. The call keeps its idempotency key."""
-        here = _best_match(self._replay.undone.at(call.position), call)
+        here = _best_match(self._history.undone.at(call.position), call)
         if here is not None and here.likeness is Likeness.SAME:
             return here
-        moved = _best_match(_equal_records(self._replay.undone, call), call)
+        moved = _best_match(_equal_records(self._history.undone, call), call)
         if moved is not None and moved.likeness >= Likeness.ALIKE:
             return moved
-        failed = (one for one in self._replay.undone.at(call.position) if one.name == call.name)
-        others = chain(failed, self._replay.undone.interrupted(call.name, call.position))
+        failed = (one for one in self._history.undone.at(call.position) if one.name == call.name)
+        others = chain(failed, self._history.undone.interrupted(call.name, call.position))
         return here or next((Match(one, Likeness.ALIKE) for one in others if call.ignores_changes(one)), None)
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
-        reusable, position, name, identity = self._replay.reusable, call.position, call.name, call.identify()
+        reusable, position, name, identity = self._history.reusable, call.position, call.name, call.identify()
         found = _best_match(chain(reusable.at(position), _equal_records(reusable, call)), call)
         undone = self.find_undone(call)
         has_failed = undone is not None and undone.likeness >= Likeness.ALIKE
@@ -196,26 +198,26 @@ class Matcher:
         If a different step was called at its position, the two must not share a key.
         """
         kept = None if recorded is None or recorded.is_interrupted else recorded
-        undone = self.find_undone(call) if self._replay.undone and kept is None else None
+        undone = self.find_undone(call) if self._history.undone and kept is None else None
         if undone and (recorded is None or _key_of(recorded, root) == _key_of(undone.recorded, root)):
             recorded = undone.recorded
-            self._replay.undone.remove(recorded)
+            self._history.undone.remove(recorded)
             if any(recorded.digest == one.digest for one in call.identify().variants) or call.ignores_changes(recorded):
                 kept = recorded  # by which a replay sees that this call has taken the key
             if self._caller.draws is not None:
                 self._caller.draws.confirm(call.position, recorded)
         if recorded is None and self._caller.workflow._is_task:  # it has one call, whatever defaults a deploy adds
-            recorded = next(reversed(self._replay.undone.at(call.position)), None)
+            recorded = next(reversed(self._history.undone.at(call.position)), None)
         if recorded is not None:
             return _key_of(recorded, root), kept
-        if call.position not in self._replay.displaced:
+        if call.position not in self._history.displaced:
             return None, None
         text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
         return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", None
 
     def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
         """Take the reusable record of a call other than that of a step."""
-        reusable = self._replay.reusable
+        reusable = self._history.reusable
         found = reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
         if found is None:
             others = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
@@ -227,41 +229,41 @@ class Matcher:
 
     def _edited_runs(self, call: OperationCall) -> Iterable[Recorded]:
         """Return the oldest unclaimed runs that other code has started. A new default changes all their digests."""
-        records = islice(self._replay.reusable.with_name(call.kind, call.name), _MOST_INPUTS)
+        records = islice(self._history.reusable.with_name(call.kind, call.name), _MOST_INPUTS)
         return [one for one in records if one.run_id and _may_have_effect(one) and not self._caller.has_written(one)]
 
     def take_moved_answer(self, position: str, call: OperationCall) -> Recorded | None:
         """Take the oldest message or answer for the same request in the same branch, if its position has changed."""
-        replay, branches = self._replay, parts(position)[1::2]
-        requests = replay.reusable.with_name(call.kind, call.name)
+        history, branches = self._history, parts(position)[1::2]
+        requests = history.reusable.with_name(call.kind, call.name)
         found = next((one for one in requests if parts(one.position)[1::2] == branches and call.can_reuse(one)), None)
-        if found is None or found.position == position or not (call.name == "message" or _is_next(replay, found)):
+        if found is None or found.position == position or not (call.name == "message" or _is_next(history, found)):
             return None
-        replay.reusable.remove(found)
+        history.reusable.remove(found)
         return found
 
     def note_divergence(self, position: str) -> None:
         """Mark hosted code as diverged if it has a step where another step's outcome is still reusable."""
-        if (host := host_of(position)) and any(one.failure is None for one in self._replay.reusable.at(position)):
+        if (host := host_of(position)) and any(one.failure is None for one in self._history.reusable.at(position)):
             self.diverged.add(host)
 
     def find_cut_off(self, position: str, call: OperationCall) -> Match | None:
         """Return the at-most-once step of unknown outcome that a call may repeat with other arguments."""
-        for step in self._replay.reusable.at(position):
+        for step in self._history.reusable.at(position):
             if step.is_in_doubt and step.name == call.name:
                 return Match(step, Likeness.CHANGED, "that was cut off, and had other arguments")
         return None
 
     def suspects(self, position: str, call: OperationCall) -> list[Match]:
         """Return the records that a new call may repeat, after an edit or because a value of ours has changed."""
-        draws, replay = self._caller.draws, self._replay
-        for one in filterfalse(self._caller.has_written, replay.undone.interrupted(call.name, position)):
+        draws, history = self._caller.draws, self._history
+        for one in filterfalse(self._caller.has_written, history.undone.interrupted(call.name, position)):
             return [Match(one, Likeness.CHANGED, "that was interrupted, and had other arguments")]
-        here = [one for one in replay.reusable.at(position) if one.name == call.name and _may_have_effect(one)]
+        here = [one for one in history.reusable.at(position) if one.name == call.name and _may_have_effect(one)]
         if call.step is not None and call.step.options.ignore_changes:
             covers, ignored = call.step.parameters.covers, call.step.options.ignore_changes
             compared = {name: value for name, value in call.by_name().items() if not covers(ignored, name)}
-            close = with_equal_scalars(compared, replay.reusable.with_name(call.kind, call.name))
+            close = with_equal_scalars(compared, history.reusable.with_name(call.kind, call.name))
             others = filter(_may_have_effect, chain(here, close))
             unproven = (one for one in here if one.details.names is None and call.changed(one) is None)
             if found := next(chain(filter(call.ignores_changes, others), unproven), None):
@@ -269,7 +271,7 @@ class Matcher:
         for one in (*here, *self._edited_runs(call)):
             if not self._caller.has_written(one) and call.differs_by_defaults(one):
                 return [Match(one, Likeness.CHANGED, "a default has changed, or a parameter was removed")]
-        records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
+        records = (one for one in history.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
         ends = self._caller.run_id[:_ID_START], self._caller.run_id[-_ID_END:]
         if self._caller.has_read_new_id and any(map(call.mentions, ends)):
             has_shifted = draws is not None and draws.are_in_doubt
@@ -285,7 +287,7 @@ class Matcher:
         Raises:
             InvalidValueError: another call has taken it.
         """
-        accepted = self._replay.reusable.take(position, call.kind, call.name, digest)
+        accepted = self._history.reusable.take(position, call.kind, call.name, digest)
         accepted = accepted or self._ever_lent.get((call.kind, call.name, parse_fingerprint(digest).arguments))
         if accepted is None or accepted.completed is None:
             what = f"the outcome that was accepted for {call.kind} {call.name!r}"
@@ -322,11 +324,11 @@ def _best_match(records: Iterable[Recorded], call: DescribedStep) -> Match | Non
     return best
 
 
-def _is_next(replay: Replay, answer: Recorded) -> bool:
+def _is_next(history: History, answer: Recorded) -> bool:
     """Return whether the code has repeated the calls that led to an answer. If not, it may be about something else."""
-    since, until = parts(replay.reusable.last_taken), parts(answer.position)
-    since = since if since < until and not is_beside(replay.reusable.last_taken, answer.position) else ()
-    skipped = (one.position for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
+    since, until = parts(history.reusable.last_taken), parts(answer.position)
+    since = since if since < until and not is_beside(history.reusable.last_taken, answer.position) else ()
+    skipped = (one.position for one in (*history.reusable, *history.undone) if one.kind in ("step", "child"))
     is_skipped = any(since < parts(at) < until and not is_beside(at, answer.position) for at in skipped)
     return not (is_skipped or host_of(answer.position))
 

@@ -19,7 +19,8 @@ from osprotocol._runtime.calls.scope import Scope, cells_of
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
 from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_names, without_spelling
 from osprotocol._runtime.records import Recorded, describe
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import (
     Fingerprint,
     IdentityDigests,
@@ -82,7 +83,8 @@ class Caller:
 
     workflow: Workflow[..., Any]
     run_id: str
-    replay: Replay
+    history: History
+    cursor: ReplayCursor
     commits: Commits
     variables: contextvars.Context
     hosting: contextvars.ContextVar[Any]
@@ -118,7 +120,7 @@ class Caller:
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
         """Return the identity of a step's call, from its function and its live arguments."""
         scope, code = self.scope, None if self.workflow.version else self.workflow.code
-        if self.commits.seen or self.replay.recorded or self.replay.reusable:  # a run with one step needs it once
+        if self.commits.seen or self.history.recorded or self.history.reusable:  # a run with one step needs it once
             self._scope = scope
         return Identity(scope, code, definition, arguments, (self.own_variables(), self.run_id))
 
@@ -132,7 +134,7 @@ class Caller:
 
     def begin_draws(self, state: RunState) -> Draws:
         """Start counting the draws."""
-        self.draws = Draws(self.replay, state)
+        self.draws = Draws(self.history, state)
         return self.draws
 
     @property
@@ -271,9 +273,9 @@ class DescribedStep(OperationCall):
 
     def respell(self) -> None:
         """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""
-        arguments, replay = self.arguments, self.caller.replay
+        arguments, history = self.arguments, self.caller.history
         for name in dict.fromkeys((self.name, getattr(self.definition.function, "__name__", ""))):
-            pools = [one for one in (replay.reusable, replay.undone) if any(one.with_name("step", name))]
+            pools = [one for one in (history.reusable, history.undone) if any(one.with_name("step", name))]
             for one in self._spellings() if pools else ():
                 found = next(chain(*(pool.with_arguments(name, one.digest) for pool in pools)), None)
                 if found is not None and (name == self.name or self.had_name(found)) and self.differing(found) is None:
@@ -295,8 +297,8 @@ class DescribedStep(OperationCall):
 
     def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
-        replay, position = self.caller.replay, self.position
-        records = (replay.recorded.get(position), *replay.reusable.at(position), *replay.undone.at(position))
+        history, position = self.caller.history, self.position
+        records = (history.recorded.get(position), *history.reusable.at(position), *history.undone.at(position))
         known = {(one.name, one.digest) for one in records if one and one.kind == "step" and one.has_old_digest}
         if not known:
             return
@@ -314,7 +316,7 @@ class DescribedStep(OperationCall):
         caller = self.caller
         if recorded.completed is None and self._is_other_function(recorded):
             return {"function": self.name}
-        is_inherited = caller.has_read_new_id and recorded.code is None and not caller.replay.has_old_claim
+        is_inherited = caller.has_read_new_id and recorded.code is None and not caller.history.has_old_claim
         return {"closure": caller.run_id} if is_inherited and self._holds(caller.run_id) else None
 
     @property

@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections import Counter
 from contextvars import ContextVar
 
-from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
+from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.compat.old_journals import counts_draws, has_room_for_draws
 from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import UNSURE_DRAWS
 
 _seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
@@ -29,10 +30,10 @@ class Draws:
         unconfirmed: the checksums of the calls that a retry has set aside.
     """
 
-    def __init__(self, replay: Replay, state: RunState) -> None:
-        self.are_counted = replay.counts_draws(state)
-        self._unmarked = UNSURE_DRAWS if not self.are_counted and _has_room_for_draws(replay) else ""
-        calls = (one for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
+    def __init__(self, history: History, state: RunState) -> None:
+        self.are_counted = counts_draws(history, state)
+        self._unmarked = UNSURE_DRAWS if not self.are_counted and has_room_for_draws(history) else ""
+        calls = (one for one in (*history.reusable, *history.undone) if one.kind in ("step", "child"))
         self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
         self._confirmed = {""}
         self._counts = Counter[tuple[str, str]]()
@@ -93,18 +94,6 @@ class Draws:
 
     def _checksum_of(self, recorded: Recorded) -> str:
         return recorded.details.draws or self._unmarked
-
-
-def _has_room_for_draws(replay: Replay) -> bool:
-    """Return whether code may have drawn after the failure. Each draw leaves a gap between the recorded positions."""
-    records = (*replay.reusable, *replay.undone, *replay.displaced.values())
-    positions = {one.position for one in records if one.kind != "value"}
-    failure = min(positions, key=parts, default="")
-    if failure not in replay.displaced or any(one.position == failure for one in replay.reusable):
-        return True  # what failed was no step, so its position is not known
-    taken = {at for position in positions for at in (position, *groups_around(position))}
-    unexplained = taken - {failure, *groups_around(failure), *map(after, taken)}
-    return any(map(host_of, positions)) or any(not at.endswith(".1") for at in unexplained)
 
 
 def _checksum() -> str:

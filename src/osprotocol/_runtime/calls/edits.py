@@ -8,6 +8,8 @@ from typing import NamedTuple
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.summaries import Accepts
+from osprotocol._values.json import decode
 from osprotocol.errors import _prices
 
 PATCH_ADVICE = (
@@ -35,6 +37,23 @@ class Edit(NamedTuple):
     def is_rename(self) -> bool:
         """Whether its old name is all that the call needs to keep its record."""
         return self.decorator is not None and self.names.issubset(self.ignored)
+
+    def covers(self, other: Edit) -> bool:
+        """Return whether accepting this edit also accepts another."""
+        return (self.old, self.new) == (other.old, other.new) and other.names <= self.names
+
+    def to_json(self) -> list[str]:
+        """Return it for the payload of a request, from which an `accept` copies it."""
+        return [self.old, self.new, *sorted(self.names)]
+
+
+def accepted_edits(accepts: Accepts, edition: str) -> Iterator[Edit]:
+    """Yield the edits that people have accepted at every position, for one edition of the code."""
+    for accept in accepts.unused.values():
+        stored = decode(accept.value).get("edit") if accept.edition == edition else None
+        if stored:
+            old, new, *names = stored
+            yield Edit(old, new, frozenset(names))
 
 
 def edit_of(recorded: Recorded, asked: OperationCall) -> Edit:

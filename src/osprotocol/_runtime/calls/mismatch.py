@@ -10,9 +10,8 @@ from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.failures import text_of
-from osprotocol._runtime.interruptions import CRASH
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import RENAME
+from osprotocol._runtime.stored.events import CRASH, RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading
 from osprotocol._values.redaction import hide, mark_of, redact
@@ -91,7 +90,7 @@ class Difference(NamedTuple):
         if self.accept is not None:
             payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
             if self.edit is not None:
-                payload["edit"] = [self.edit.old, self.edit.new, *sorted(self.edit.names)]
+                payload["edit"] = self.edit.to_json()
         return payload
 
 

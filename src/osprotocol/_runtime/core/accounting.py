@@ -9,15 +9,18 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
-from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, host_of, is_past
+from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, is_past
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Caller
+from osprotocol._runtime.compat.old_journals import is_answer_passed
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import UNREAD, Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.markers import UnreadAnswer
 
 
 def open_records(caller: Caller) -> dict[str, Recorded]:
@@ -27,16 +30,16 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
     Nor do those that a failure interrupted, if the code is the same: its next attempt may take another path.
     Likewise, a step that a stop interrupted counts only after an edit.
     """
-    replay, code = caller.replay, caller.workflow.code
+    history, code = caller.history, caller.workflow.code
     found = {
         at: one
-        for at, one in replay.recorded.items()
-        if one.completed is None and (one.last.number > replay.retry_event or one.code != code)
-        if at not in replay.interrupted or not caller.has_written(one)
+        for at, one in history.recorded.items()
+        if one.completed is None and (one.last.number > history.retry_event or one.code != code)
+        if at not in history.interrupted or not caller.has_written(one)
     }
-    if not found or next(iter(found)) == next(reversed(replay.recorded)):
+    if not found or next(iter(found)) == next(reversed(history.recorded)):
         return found
-    operations = {at for at, one in replay.recorded.items() if one.kind != "value"}
+    operations = {at for at, one in history.recorded.items() if one.kind != "value"}
     reached, groups = furthest(operations), {group for at in operations for group in groups_around(at)}
     return {
         at: one
@@ -44,22 +47,13 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
         if not is_past(reached, after(at))
         and at not in groups
         and operations.isdisjoint(groups_around(at))
-        and not _is_answer_passed(replay, one)
+        and not is_answer_passed(history, one)
     }
 
 
-def _is_answer_passed(replay: Replay, request: Recorded) -> bool:
-    """Return whether hosted code, under a release up to 0.2.0, skipped an answer and began another wait."""
-    closed = replay.answered.get(request.position)
-    if closed is None or request.format > FIRST_FORMAT or not host_of(request.position):
-        return False
-    waits = (one.begun for one in replay.recorded.values() if one.format == FIRST_FORMAT and one.kind != "step")
-    return any(begun is not None and begun.number > closed.number for begun in waits)
-
-
-def is_stuck(replay: Replay, scheduler: Scheduler) -> bool:
+def is_stuck(cursor: ReplayCursor, scheduler: Scheduler) -> bool:
     """Return whether a record is unclaimed, and the suspended code cannot claim it, even with an edited hosted call."""
-    missing = replay.expected
+    missing = cursor.expected
     if missing is None or missing.position in scheduler.waits or scheduler.pending_lookups:
         return False
     branches = scheduler.branches.values()
@@ -86,19 +80,19 @@ def account_for_unread(journal: Journal, position: str, stop: Callable[[Differen
     Raises:
         Unwind: one has, so new code has changed the winner of a race. The run was stopped.
     """
-    replay, recorded = journal.replay, journal.replay.recorded.get(position)
-    if journal.claim.is_over or (position, UNREAD) in replay.patches:
+    history, recorded = journal.history, journal.history.recorded.get(position)
+    if journal.claim.is_over or history.markers.has(position, UnreadAnswer()):
         return
-    if recorded is None or not replay.has_passed(after(position)):
-        journal.take_patch(position, UNREAD)
+    if recorded is None or not history.has_passed(after(position)):
+        journal.mark(position, UnreadAnswer())
     elif recorded.format > FIRST_FORMAT and recorded.code != journal.claim.workflow.code:
         stop(not_claimed(recorded, "another branch ends before it gets the answer"))
         raise Unwind
 
 
-def may_be_unread(replay: Replay, request: Recorded) -> bool:
+def may_be_unread(history: History, request: Recorded) -> bool:
     """Return whether earlier passes may have left the answer to a request unread."""
-    return request.completed is None or (request.position, UNREAD) in replay.patches
+    return request.completed is None or history.markers.has(request.position, UnreadAnswer())
 
 
 def not_claimed(missing: Recorded, how: str) -> Difference:

@@ -102,13 +102,17 @@ class Agenda:
         self._timers = sorted(map(self._shifted, self._timers))
 
     def _shifted(self, timer: _Item) -> _Item:
-        replay, (until, paused_us) = self._journal.replay, timer.until
+        history, (until, paused_us) = self._journal.history, timer.until
         end = until + self._claim.state.paused_us - paused_us
-        for began, ended in reversed(replay.pauses):
+        for began, ended in reversed(history.shifts.pauses):
             if end <= ended:  # the timer was due before that pause, but had not been noticed
                 end = max(until, end - (ended - began))
-        if timer.is_retry and replay.skipped is not None and replay.skipped.number >= timer.moment.event:
-            end = min(end, replay.skipped.at)
+        if (
+            timer.is_retry
+            and history.shifts.skipped is not None
+            and history.shifts.skipped.number >= timer.moment.event
+        ):
+            end = min(end, history.shifts.skipped.at)
         timer.wait.expect_at(end)
         return timer if end == timer.moment.at else timer._replace(moment=timer.moment._replace(at=end))
 
@@ -197,7 +201,7 @@ class Agenda:
     def _note_lag(self, item: _Item, race: BranchGroup) -> None:
         """Note how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
         branch, (at, event, _, is_early) = item.branch, item.moment
-        pauses = self._journal.replay.pauses
+        pauses = self._journal.history.shifts.pauses
         at = next((ended for began, ended in pauses if began <= at < ended), at)
         lag = max(0, self._clock.now() - at)
         race.note_lag(min(lag, race.lag) if is_early else lag, event)

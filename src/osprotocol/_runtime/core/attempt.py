@@ -18,7 +18,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.call_sites import Call, location_of
-from osprotocol._runtime.calls.compare import Difference, Matcher, after_crash
+from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records
 from osprotocol._runtime.core.agenda import Agenda
@@ -39,12 +39,14 @@ from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.interruptions import EXCUSED, Crash
 from osprotocol._runtime.records import Previous
-from osprotocol._runtime.replay import CANCEL, CLEANUP, OLD_CODE, Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._runtime.stored.events import CANCEL
+from osprotocol._runtime.stored.markers import Cleanup, OldCode
 from osprotocol._store.interface import Liveness
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
-from osprotocol._values.json import decode
 from osprotocol.errors import WrongTaskError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import StepDefinition, Workflow
@@ -122,17 +124,18 @@ class Attempt:
     _claim: ClassVar[type[Claim]] = Claim
     _buffer: ClassVar[type[WriteBuffer]] = WriteBuffer
 
-    def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: Replay) -> None:
-        self.worker, self.replay = worker, replay
+    def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, history: History) -> None:
+        self.worker, self.history = worker, history
+        self.cursor = cursor = ReplayCursor(history)
         self.claim = self._claim(worker, workflow, state)
         self.scheduler = Scheduler(self.claim, self.pump)
-        self.gate = Gate(self.scheduler, replay)
-        self.out = self._buffer(self.scheduler, replay)
-        self.residence = Residence(self.gate, self.out, replay)
-        self.journal = Journal(replay, self.gate, self.out, self.residence)
+        self.gate = Gate(self.scheduler, cursor)
+        self.out = self._buffer(self.scheduler, cursor)
+        self.residence = Residence(self.gate, self.out, cursor)
+        self.journal = Journal(cursor, self.gate, self.out, self.residence)
         self.cancellation = Cancellation(self.journal, self.gate)
         self.diagnostics = Diagnostics(self.scheduler)
-        self.caller = Caller(workflow, state.id, replay, self.out, worker.variables, hosted_code)
+        self.caller = Caller(workflow, state.id, history, cursor, self.out, worker.variables, hosted_code)
         self._agenda: Agenda | None = None
         self._locals: dict[type, Any] = {}
 
@@ -161,11 +164,11 @@ class Attempt:
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Start the workflow's code."""
-        replay, workflow = self.replay, self.claim.workflow
-        if replay.interrupted and not workflow._is_task:
-            replay.admit_interrupted(self.caller.has_written)
-        if replay.recorded:
-            replay.expect(open_records(self.caller))
+        history, workflow = self.history, self.claim.workflow
+        if history.interrupted and not workflow._is_task:
+            history.admit_interrupted(self.caller.has_written)
+        if history.recorded:
+            self.cursor.expect(open_records(self.caller))
         self.spawn(code, "", None, None)
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
@@ -223,7 +226,7 @@ class Attempt:
         if self.claim.is_over or self.diagnostics.error is not None:
             self.diagnostics.reject_operation()
         if branch.cancelled_at:
-            self.journal.take_patch(branch.cancelled_at, CLEANUP)
+            self.journal.mark(branch.cancelled_at, Cleanup())
         branch.note_operation(call[0])
         return branch
 
@@ -310,10 +313,10 @@ class Attempt:
 
     def pump(self) -> None:
         """Deliver what is next, if all branches are suspended."""
-        claim, scheduler, gate, replay = self.claim, self.scheduler, self.gate, self.replay
+        claim, scheduler, gate = self.claim, self.scheduler, self.gate
         if scheduler.runnable or claim.is_over or "spreading" in gate.holds or claim.phase is Phase.WARM:
             return
-        if replay.cursor < len(replay.order) or replay.unclaimed:
+        if not self.cursor.is_caught_up:
             self._replay_next()
         elif scheduler.busy and not (scheduler.deliveries or gate.waiting or self._agenda or gate.holds):
             return  # it only waits for a step or a commit
@@ -344,16 +347,16 @@ class Attempt:
             self._on_idle()
 
     def _replay_next(self) -> None:
-        replay, scheduler = self.replay, self.scheduler
-        position = "" if replay.is_over else replay.order[replay.cursor]
+        cursor, scheduler = self.cursor, self.scheduler
+        position = cursor.next_position
         if position == CANCEL:
             self._deliver_cancel(live=False)
         elif position in scheduler.waits:
-            replay.advance()
-            scheduler.resolve(scheduler.waits[position], replay.recorded[position].completed)
+            cursor.advance()
+            scheduler.resolve(scheduler.waits[position], self.history.recorded[position].completed)
         else:
             with suppress(Unwind):  # the store has failed
-                if is_stuck(replay, scheduler):
+                if is_stuck(cursor, scheduler):
                     self.stop_if_unclaimed("it is waiting for something else")
 
     def _handle_new_cancel(self) -> None:
@@ -380,10 +383,10 @@ class Attempt:
     def _deliver_cancel(self, *, live: bool) -> None:
         if live:
             self.worker.running.record_now(self.worker.running.of(self.claim.key) if self.scheduler.busy else ())
-            self.replay.note_outcome(CANCEL)
+            self.history.note_outcome(CANCEL)
         if self.cancellation.deliver(live=live):
             if not live:
-                self.replay.advance()
+                self.cursor.advance()
             self.diagnostics.unawaited.clear()  # the cancel may keep the code from ever awaiting them
 
     def _on_idle(self) -> None:
@@ -399,36 +402,38 @@ class Attempt:
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """Return the code versions that other workers have for this run, except those that mismatched."""
-        return self.journal.read(untried_codes, self.claim, self.replay, for_input)
+        return self.journal.read(untried_codes, self.claim, self.history, for_input)
 
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""
         self.gate.hold("mismatch")
-        if self.replay.declined or (difference.edit and difference.accept):
+        if self.cursor.declined or (difference.edit and difference.accept):
             self.residence.leave(None)
             self.worker.diagnose(self, difference)
         else:
-            stop_for(self.out, self.residence, self.replay, difference)
+            stop_for(self.out, self.residence, self.history, difference)
 
     def may_have_late_patch(self) -> bool:
         """Return whether a patch was false for want of a record, and no rehearsal has confirmed that."""
-        return any((at, OLD_CODE + name) not in self.replay.patches for name, at in self.replay.declined.items())
+        declined = self.cursor.declined.items()
+        return not all(self.history.markers.has(position, OldCode(name)) for name, position in declined)
 
     def passes_over(self, difference: Difference) -> bool:
         """Return whether a person has accepted the same edit of this code at every position."""
-        edit, accepts = difference.edit, self.replay.unused_accepts.values()
-        rules = (decode(one.value).get("edit") for one in accepts if one.digest == self.claim.workflow._edition)
-        return edit is not None and any(one[:2] == [*edit[:2]] and edit.names <= {*one[2:]} for one in rules if one)
+        if difference.edit is None:
+            return False
+        accepted = accepted_edits(self.history.accepts, self.claim.workflow._edition)
+        return any(edit.covers(difference.edit) for edit in accepted)
 
     @property
     def crashes(self) -> list[Crash]:
         """The crashes of other code than this. A task has one step, whose key is never in doubt."""
-        crashes = () if self.claim.workflow._is_task else self.replay.crashes
+        crashes = () if self.claim.workflow._is_task else self.history.crashes
         return [one for one in crashes if not any(map(self.caller.is_edition, one.editions))]
 
     def crashes_at(self, position: str) -> list[Crash]:
         """Return the crashes in which other code may have begun a step at a position, and left no record."""
-        return found if (found := self.crashes) and not self.replay.has_passed(position) else []
+        return found if (found := self.crashes) and not self.history.has_passed(position) else []
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
         """Stop the run if no patch guards a position against such a crash, and return whether it has."""
@@ -447,6 +452,6 @@ class Attempt:
 
     def stop_if_unclaimed(self, how: str) -> bool:
         """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
-        if (missing := self.replay.expected) is not None:
+        if (missing := self.cursor.expected) is not None:
             self.stop_for_mismatch(not_claimed(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing)))
         return missing is not None

@@ -11,16 +11,17 @@ from osprotocol._runtime.calls.compare import INPUT, Difference
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import MISMATCHED, Replay
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.stored.events import MISMATCHED
 from osprotocol._runtime.versions import definitions_elsewhere
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 
 
-def untried_codes(claim: Claim, replay: Replay, for_input: bool) -> set[str]:
+def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
     """Read the code versions with which other workers would execute a run, and which have not mismatched."""
-    worker, reader, tried = claim.owner, claim.owner.store.here, replay.mismatched_codes
+    worker, reader, tried = claim.owner, claim.owner.store.here, history.mismatched_codes
     living = reader.rows("living_workers")
     found = definitions_elsewhere(living, worker.key, claim.state, reader.load, worker.clock.now())
     if for_input:
@@ -28,7 +29,7 @@ def untried_codes(claim: Claim, replay: Replay, for_input: bool) -> set[str]:
     return {one.code for one in found} - tried
 
 
-def stop_for(out: WriteBuffer, residence: Residence, replay: Replay, difference: Difference) -> None:
+def stop_for(out: WriteBuffer, residence: Residence, history: History, difference: Difference) -> None:
     """Stop a run whose code and journal disagree, before it has any further effect.
 
     If another worker has other code that has not failed on the run, release the run to it. Otherwise, ask a person.
@@ -36,9 +37,9 @@ def stop_for(out: WriteBuffer, residence: Residence, replay: Replay, difference:
     claim = out.claim
     worker, key, workflow, for_input = claim.owner, claim.key, claim.workflow, difference.key == INPUT
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
-    tried = {*replay.mismatched_codes, *codes.values()}
+    tried = {*history.mismatched_codes, *codes.values()}
     note = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
-    authors, has_cleanup = {one.code for one in replay.recorded.values()}, _may_have_cleanup(claim, replay)
+    authors, has_cleanup = {one.code for one in history.recorded.values()}, _may_have_cleanup(claim, history)
 
     def record_mismatch(transaction: Transaction) -> Any:
         if transaction.state(key).cancel == "asked" and "cancel" in residence.verdicts:
@@ -65,10 +66,10 @@ def stop_for(out: WriteBuffer, residence: Residence, replay: Replay, difference:
     residence.leave(None)
 
 
-def _may_have_cleanup(claim: Claim, replay: Replay) -> bool:
+def _may_have_cleanup(claim: Claim, history: History) -> bool:
     """Return False for a task, and for a run whose input no code could read so far."""
-    has_executed = replay.counts["run.claimed"] > replay.counts[MISMATCHED] + 1 or claim.state.chapter > 1
-    return not claim.workflow._is_task and (has_executed or bool(replay.recorded))
+    has_executed = history.counts["run.claimed"] > history.counts[MISMATCHED] + 1 or claim.state.chapter > 1
+    return not claim.workflow._is_task and (has_executed or bool(history.recorded))
 
 
 def open_attention_request(claim: Claim, prompt: str, payload: str, transaction: Transaction) -> Any:

@@ -27,8 +27,9 @@ from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
 from osprotocol._runtime.failures import summary_of
-from osprotocol._runtime.replay import CANCEL, CLEANUP
 from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._runtime.stored.events import CANCEL
+from osprotocol._runtime.stored.markers import Cleanup
 from osprotocol._store.transaction import Operation
 
 STOPPED = "another branch has finished first or failed"
@@ -119,7 +120,7 @@ class Cancellation:
             return not self._shield.is_needed()
         if self._lets_hosted_code_catch_up():
             return False
-        shield = Shield(self._scheduler, self._journal.replay, self.clock, self.draining)
+        shield = Shield(self._scheduler, self._journal.history, self.clock, self.draining)
         if not shield.is_needed():
             return True
         self._shield = shield
@@ -174,7 +175,7 @@ class Cancellation:
 
         Releases up to 0.4.0 stopped them. Ask only if that makes a difference: it keeps their workers from the run.
         """
-        if not self.is_delivered or self._journal.replay.cancel_format < STOPPED_WORK:
+        if not self.is_delivered or self._journal.history.cancel.format < STOPPED_WORK:
             return False
         self._journal.out.require_format(STOPPED_WORK)
         return True
@@ -204,14 +205,14 @@ class Cancellation:
         """Note that a stopped branch gets its cancel now, and let it call operations again."""
         branch.note_cancel()
         # One patch does for a group. Its other branches record theirs if they use the context again.
-        if branch.hosted is not None or group_of(branch.position) not in self._journal.replay.cleaned_groups:
-            self._journal.take_patch(branch.position, CLEANUP)
+        if branch.hosted is not None or not self._journal.history.markers.has_cleanup_in(group_of(branch.position)):
+            self._journal.mark(branch.position, Cleanup())
 
     def cancel_foreign_await(self, branch: Branch) -> None:
         """Cancel a stopped branch that awaits something like a queue, which may never be filled now."""
         if branch.may_clean_up:
             self.begin_cleanup(branch)
-        elif self._journal.replay.has_passed(after(branch.position)):
+        elif self._journal.history.has_passed(after(branch.position)):
             return  # the await has ended by itself before
         assert branch.task is not None
         branch.task.cancel(STOPPED)
@@ -249,14 +250,14 @@ class Cancellation:
     def add_child(self, position: str, name: str, run_id: str) -> None:
         """Wait for a child run that was cancelled with its parent, for the cleanup time."""
         state = self._claim.state
-        if state.children_moving + state.children_waiting == 0 or position in self._journal.replay.answered:
+        if state.children_moving + state.children_waiting == 0 or position in self._journal.history.answered:
             return
-        since = self._journal.replay.cancelled_at or self._claim.owner.clock.now()
+        since = self._journal.history.cancel.at or self._claim.owner.clock.now()
         straggler = Straggler(position, f"child run {name}", since + self.clock.period_us)
         straggler.read_until = partial(self._end_of_wait_for, run_id, since)
         self.stragglers[straggler] = None
         # It is also called when the child's cleanup is held.
-        answered = self._journal.replay.answered
+        answered = self._journal.history.answered
         self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
 
     def _end_of_wait_for(self, run_id: str, since: int) -> int:

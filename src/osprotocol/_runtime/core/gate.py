@@ -11,7 +11,7 @@ from osprotocol._lifecycle.transition import is_out_of_time
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.scheduler import Scheduler
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
 
 Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt"]
 """Beside the holds of the run itself: its worker stops; its cancel is not delivered yet; a cancel spreads among the
@@ -35,8 +35,8 @@ class Gate:
 
     is_shielded: Callable[[Branch], bool] | None = None
 
-    def __init__(self, scheduler: Scheduler, replay: Replay) -> None:
-        self.scheduler, self._claim, self._replay = scheduler, scheduler.claim, replay
+    def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
+        self.scheduler, self._claim, self._cursor = scheduler, scheduler.claim, cursor
         self._stored, self._spreading = hold_on(self._claim.state), 0
         self.holds = _NONE if self._stored is None else _NONE | {self._stored}
         self.is_paused = self._stored is not None
@@ -84,10 +84,9 @@ class Gate:
 
     def is_blocked(self, branch: Branch) -> bool:
         """Return whether the branch may start nothing now, even if everything is committed."""
-        replay = self._replay
         if self.holds and (not self.is_open or self._awaits_cancel(branch)):
             return True
-        if self._claim.is_over or replay.cursor < len(replay.order) or replay.unclaimed:
+        if self._claim.is_over or not self._cursor.is_caught_up:
             return True
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
 
@@ -126,7 +125,7 @@ class Gate:
     def admit(self) -> None:
         """Resume the waiting branches, in order."""
         scheduler, waits, self.waiting = self.scheduler, self.waiting or (), None
-        if len(waits) > FEW and self._replay.recorded:
+        if len(waits) > FEW and self._cursor.history.recorded:
             scheduler.pace(partial(scheduler.resolve, wait) for wait in waits)
         else:
             for wait in waits:

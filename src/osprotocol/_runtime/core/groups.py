@@ -46,13 +46,13 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
 
 def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
     """Return False if the group was first stopped without cleanup, as up to 0.2.0: it must not run late."""
-    replay = attempt.replay
-    if not replay.recorded or group.position in replay.cleaned_groups:
+    history = attempt.history
+    if not history.recorded or history.markers.has_cleanup_in(group.position):
         return True
-    cause = replay.last_delivered
+    cause = attempt.cursor.last_delivered
     is_own = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
     is_old = cause is not None and is_own and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome
-    return not (is_old or replay.has_passed(after(group.position)))
+    return not (is_old or history.has_passed(after(group.position)))
 
 
 def _may_begin(attempt: Attempt, branch: Branch) -> bool:
@@ -65,7 +65,7 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
     if is_in_handler(frames):
         return True  # it got the failure of its step instead of a cancel, and may be compensating
     # Releases up to 0.4.0 also began the remaining steps of the `try` block.
-    has_begun = after(branch.position) in attempt.replay.recorded
+    has_begun = after(branch.position) in attempt.history.recorded
     if not has_begun:
         attempt.out.require_format(STOPPED_WORK)
     return has_begun
@@ -89,10 +89,10 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
         raise asyncio.CancelledError(STOPPED) from error
     else:
         if not branch.handles_cancel:
-            if attempt.replay.continuing and attempt.replay.is_left_behind(branch.position):
+            if attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
                 text = f"a branch got the result of {name} after another had called ctx.continue_with"
                 advice = "handle calls and messages in one loop, and end the chapter there"
-                lost = f"chapter {attempt.replay.chapter + 1} lacks what it did with it"
+                lost = f"chapter {attempt.history.chapter + 1} lacks what it did with it"
                 attempt.claim.warn_once(f"{text}, so {lost}; {advice}")
             return value
     attempt.cancellation.begin_cleanup(branch)

@@ -18,8 +18,10 @@ from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.pacing import SLICE_S
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import ANSWERS, NEAR_LIMIT, PATCH, TIMER_SHIFTS, Replay, read_journal
+from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.events import ANSWERS, NEAR_LIMIT, PATCH, TIMER_SHIFTS
 from osprotocol._runtime.stored.markers import Marker
 from osprotocol._store.transaction import Change
 from osprotocol._values.json import encode
@@ -43,16 +45,21 @@ class Journal:
     _timer_shifts: tuple[int, Event | None] = 0, None
     _slice_ends_s: float | None = None
 
-    def __init__(self, replay: Replay, gate: Gate, out: WriteBuffer, residence: Residence) -> None:
-        self.replay, self.out, self.residence = replay, out, residence
+    def __init__(self, cursor: ReplayCursor, gate: Gate, out: WriteBuffer, residence: Residence) -> None:
+        self.cursor, self.history = cursor, cursor.history
+        self.out, self.residence = out, residence
         self.claim, self._scheduler, self._gate = out.claim, gate.scheduler, gate
 
     # ------------------------------------------------------------------ reading
 
-    def load(self, events: list[Event]) -> None:
-        """Add stored events to the replay, before the code starts."""
-        read_journal(events, self.replay)
-        self.last, self._timer_shifts = events[-1], (self.claim.state.paused_us, self.replay.skipped)
+    def new_reader(self) -> JournalReader:
+        """Return a reader for `load`."""
+        return JournalReader(self.history, self.claim.workflow._edition_by_former)
+
+    def load(self, reader: JournalReader, events: list[Event]) -> None:
+        """Add stored events to the history, before the code starts. All pages need the same reader."""
+        reader.read(events)
+        self.last, self._timer_shifts = events[-1], (self.claim.state.paused_us, self.history.shifts.skipped)
 
     def keep_unread(self, events: Iterable[Event]) -> None:
         """Keep events that arrive while the attempt is loading."""
@@ -60,16 +67,16 @@ class Journal:
 
     def apply(self, changes: Mapping[int, Change]) -> bool:
         """Take the run's new events, and call those who listen for them. Return whether timers have moved."""
-        replay, (state, events), self.unread = self.replay, changes[self.claim.key], ()
-        replay.count(events)
+        history, (state, events), self.unread = self.history, changes[self.claim.key], ()
+        history.counts.add(events)
         for event in events:
             self.last = event
             if event.type in TIMER_SHIFTS:
-                replay.note_shift(event)
-            elif event.type in ANSWERS and (handler := self._scheduler.answers.get(replay.note_answer(event) or "")):
+                history.note_shift(event)
+            elif event.type in ANSWERS and (handler := self._scheduler.answers.get(history.note_answer(event) or "")):
                 with suppress(Unwind):  # the run was stopped meanwhile
                     handler(changes)
-        before, self._timer_shifts = self._timer_shifts, (state.paused_us, replay.skipped)
+        before, self._timer_shifts = self._timer_shifts, (state.paused_us, history.shifts.skipped)
         return before != self._timer_shifts
 
     def read(self, query: Callable[..., T], *arguments: Any) -> T:
@@ -96,31 +103,31 @@ class Journal:
 
     def has_outcome(self, position: str) -> bool:
         """Return whether the journal has an outcome for a position, and the replay may still deliver it."""
-        recorded = self.replay.recorded.get(position)
-        return recorded is not None and recorded.completed is not None and not self.replay.is_over
+        recorded = self.history.recorded.get(position)
+        return recorded is not None and recorded.completed is not None and not self.cursor.is_over
 
     def is_new(self, branch: Branch | None) -> bool:
         """Return whether a branch's current code runs for the first time, so that its output is no repetition."""
-        if not self.replay.is_over or (self.replay.was_idle and not self._has_recorded) or "check" in self._gate.holds:
+        if not self.cursor.is_over or (self.history.was_idle and not self._has_recorded) or "check" in self._gate.holds:
             return False
         # A branch whose next operation is recorded has run this code before.
-        return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.replay.recorded
+        return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.history.recorded
 
     def replayed(self, branch: Branch, position: str) -> bool:
         """Deliver a recorded outcome at once if it is next, no other branch can run, and the time slice allows."""
-        replay, scheduler = self.replay, self._scheduler
+        cursor, scheduler = self.cursor, self._scheduler
         if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._gate.holds:
             return False
-        if replay.cursor >= len(replay.order) or replay.order[replay.cursor] != position:
+        if cursor.next_position != position:
             return False
-        if replay.cursor:
+        if cursor.delivered:
             now_s = loop_s(scheduler.loop)
             if self._slice_ends_s is None:
                 self._slice_ends_s = now_s + SLICE_S
             elif now_s > self._slice_ends_s:
                 self._slice_ends_s = None
                 return False
-        replay.advance()
+        cursor.advance()
         return True
 
     # ------------------------------------------------------------------ writing
@@ -145,8 +152,8 @@ class Journal:
         scheduler, gate = self._scheduler, self._gate
         is_next = scheduler.runnable == 1 and not scheduler.deliveries and (not gate.holds or gate.lets_finish)
         number, self.has_new_outcome = self.record(entry, is_seen=is_next), True
-        if self.replay.crashes:
-            self.replay.note_outcome(entry.position)
+        if self.history.crashes:
+            self.history.note_outcome(entry.position)
         if not is_next:
             scheduler.queue(wait := Wait(), None)
             assert entry.position is not None
@@ -158,42 +165,40 @@ class Journal:
         """Record an external outcome, and queue it. Effects wait for the record only if its order could vary."""
         if entry is not None:
             self.record(entry, critical=len(self._scheduler.branches) > 1)
-            if self.replay.crashes:
-                self.replay.note_outcome(entry.position)
+            if self.history.crashes:
+                self.history.note_outcome(entry.position)
         self._scheduler.queue(wait, value)
         self.has_new_outcome = True
 
     def mark(self, position: str, marker: Marker, value: str | None = None, *, critical: bool = True) -> None:
-        """Record a marker; see `take_patch`."""
-        self.take_patch(position, marker.name, value, critical=critical)
+        """Record a marker, once, and keep away the workers of release 0.2.0, which know none.
 
-    def take_patch(self, position: str, name: str, value: str | None = None, *, critical: bool = True) -> None:
-        """Record, once, that the run behaves differently here than release 0.2.0 would, and keep its workers away.
-
-        Another value replaces the earlier one. A patch that is not `critical` is lost only with all later records.
+        Another value replaces the earlier one. A marker that is not `critical` is lost only with all later records.
         """
-        if self.replay.patches.get((position, name), "") != value:
-            self.replay.note_patch(position, name, value)
-            self.out.require_format(STABLE_REPLAY)
-            self.record(c.Entry(PATCH, position, name, value=value), critical=critical)
+        markers = self.history.markers
+        if markers.has(position, marker) and markers.value_of(position, marker) == value:
+            return
+        self.history.note_patch(position, marker.name, value)
+        self.out.require_format(STABLE_REPLAY)
+        self.record(c.Entry(PATCH, position, marker.name, value=value), critical=critical)
 
     def after_replay(self, key: object, write: Callable[[], None]) -> None:
         """Make a write that has no position in the code, so that replayed code cannot know whether it is new."""
         self.out.defer(key, write)
-        if self.has_new_outcome or not (self.replay.recorded or self.replay.counts["run.claimed"] > 1):
+        if self.has_new_outcome or not (self.history.recorded or self.history.counts["run.claimed"] > 1):
             self.out.write_deferred()
-        elif self.replay.is_over:
+        elif self.cursor.is_over:
             self._scheduler.loop.call_soon(self.out.write_deferred)
 
     def _check_length(self) -> None:
         claim, most = self.claim, limits.EVENTS_PER_RUN
-        length, advice = claim.state.length - self.replay.uncounted, "ctx.continue_with(...)"
+        length, advice = claim.state.length - self.history.counts.exempt_from_limit, "ctx.continue_with(...)"
         if length >= most and claim.state.cancel == "none":  # a cleanup is limited by its time
             text = f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN"
             advice = f"Cancel the run, and split its work into child runs, or into chapters with {advice}."
             self._attend(f"{text} = {most}. {advice}", {"reason": "limit", "limit": "EVENTS_PER_RUN"})
             raise Unwind
-        if length >= most * 4 // 5 and not (self._is_limit_noted or self.replay.counts[NEAR_LIMIT]):
+        if length >= most * 4 // 5 and not (self._is_limit_noted or self.history.counts[NEAR_LIMIT]):
             self._is_limit_noted = True
             self.out.send(c.Note(NEAR_LIMIT, encode({"events": length, "limit": most})))
             advice = f"move part of its work to child runs, or call {advice}"

@@ -9,7 +9,7 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
 
 _PAUSE_US = US_PER_S // 4
 _SHARE = 100
@@ -29,8 +29,8 @@ class Progress(NamedTuple):
 class MapProgress:
     """Counts the items of all concurrent maps of an attempt, and reports them a few times a second."""
 
-    def __init__(self, out: WriteBuffer, replay: Replay) -> None:
-        self._out, self._claim, self._replay = out, out.claim, replay
+    def __init__(self, out: WriteBuffer, cursor: ReplayCursor) -> None:
+        self._out, self._claim, self._cursor = out, out.claim, cursor
         self._clock = out.claim.owner.clock
         self._maps = self._total = self._done = 0
         self._began_at = 0
@@ -66,7 +66,7 @@ class MapProgress:
         if self._claim.is_over:
             return
         self._done += 1
-        if self._timer is None and not self._is_replaced and self._replay.is_over:
+        if self._timer is None and not self._is_replaced and self._cursor.is_over:
             now = self._clock.now()
             self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.flush)
 

@@ -15,7 +15,7 @@ from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.phases import Phase, Trigger
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._store.transaction import Operation
 
 
@@ -42,8 +42,8 @@ class Residence:
     _upcoming: Upcoming | None = None
     _linger: asyncio.TimerHandle | None = None
 
-    def __init__(self, gate: Gate, out: WriteBuffer, replay: Replay) -> None:
-        self._claim, self.scheduler, self._gate, self._out, self._replay = out.claim, gate.scheduler, gate, out, replay
+    def __init__(self, gate: Gate, out: WriteBuffer, cursor: ReplayCursor) -> None:
+        self._claim, self.scheduler, self._gate, self._out, self._cursor = out.claim, gate.scheduler, gate, out, cursor
         out.claim.on_lost(self.fence)
 
     def watch(self, upcoming: Upcoming | None) -> None:
@@ -52,7 +52,7 @@ class Residence:
 
     def track_progress(self) -> MapProgress:
         """Return the progress of the run."""
-        self.progress = self.progress or MapProgress(self._out, self._replay)
+        self.progress = self.progress or MapProgress(self._out, self._cursor)
         return self.progress
 
     def set_judging(self, subject: Literal["cancel", "timeout"], is_judging: bool) -> None:
@@ -130,7 +130,7 @@ class Residence:
         if self._keeps_cleanup():
             return
         self._stop_lingering()
-        if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._replay.is_over:
+        if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._cursor.is_over:
             return
         self._warn_of_timers()
         is_unsettled = "shutdown" in self._gate.holds or scheduler.pending_lookups or scheduler.foreign
@@ -157,7 +157,7 @@ class Residence:
 
     def _release(self) -> c.Yield:
         claim, scheduler, (wake_at, has_more) = self._claim, self.scheduler, self._outlook()
-        is_caught_up = not (scheduler.runnable or scheduler.deliveries) and self._replay.is_over
+        is_caught_up = not (scheduler.runnable or scheduler.deliveries) and self._cursor.is_over
         more = bool(scheduler.busy or scheduler.foreign or has_more or not is_caught_up)
         wake_at = None if more else wake_at
         return c.Yield(claim.epoch, claim.seen, wake_at, True, more, is_caught_up, retrying=self._out.retrying)

@@ -20,7 +20,7 @@ from osprotocol._runtime.core.cleanup import (
 )
 from osprotocol._runtime.core.cleanup_clock import CleanupClock
 from osprotocol._runtime.core.scheduler import Scheduler
-from osprotocol._runtime.replay import Replay
+from osprotocol._runtime.replay.history import History
 
 _EFFECTS = ("ctx.step", "ctx.start", "ctx.run")
 
@@ -32,8 +32,8 @@ class Shield:
         children: the positions at which branches wait for child runs.
     """
 
-    def __init__(self, scheduler: Scheduler, replay: Replay, clock: CleanupClock, children: Container[str]) -> None:
-        self._scheduler, self._replay, self._clock = scheduler, replay, clock
+    def __init__(self, scheduler: Scheduler, history: History, clock: CleanupClock, children: Container[str]) -> None:
+        self._scheduler, self._history, self._clock = scheduler, history, clock
         self._children = children
         # Where the cancel found the code that it interrupts.
         self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(_frames_around(branch))}
@@ -72,7 +72,7 @@ class Shield:
     def _waits_in_vain(self, branch: Branch, ends_at: int) -> bool:
         scheduler, position = self._scheduler, branch.position
         if position in self._children:
-            return position in self._replay.answered and not scheduler.pending_lookups  # cancelled with this run
+            return position in self._history.answered and not scheduler.pending_lookups  # cancelled with this run
         if position in scheduler.answers or branch.operation.startswith("ctx.wait_for"):
             return True  # a cancelled run asks nobody
         return branch.operation == "ctx.sleep" and branch.wait is not None and branch.wait.due_at >= ends_at

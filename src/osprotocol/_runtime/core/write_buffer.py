@@ -14,8 +14,9 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.value_formats import format_of
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.scheduler import Scheduler
-from osprotocol._runtime.replay import COMPLETIONS, LATE, POSTPONED, Replay
+from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.events import COMPLETIONS, LATE, POSTPONED
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES, Large, placeholder_for
@@ -73,8 +74,8 @@ class WriteBuffer:
     _large: Large | None = None
     deferred: dict[object, Callable[[], None]] | None = None
 
-    def __init__(self, scheduler: Scheduler, replay: Replay) -> None:
-        self.claim, self._scheduler, self._replay = scheduler.claim, scheduler, replay
+    def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
+        self.claim, self._scheduler, self._cursor = scheduler.claim, scheduler, cursor
         self._writer = self.claim.owner.writer
         self._starting: dict[Branch, c.Entry] = {}
         self._sent = self.durable = self.seen = 0
@@ -136,7 +137,7 @@ class WriteBuffer:
 
     def write_deferred(self) -> None:
         """Make the deferred writes, if the replay is over."""
-        if self.deferred and self._replay.is_over and not (self._replay.unclaimed or self.claim.is_over):
+        if self.deferred and self._cursor.is_caught_up and not self.claim.is_over:
             writes, self.deferred = self.deferred, None
             with suppress(Unwind):  # the journal is full, and the run has stopped
                 for write in writes.values():

@@ -69,7 +69,7 @@ class Hosted:
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
-        self._swaps = Swaps(self.numbering.stored.patches, self._position)
+        self._swaps = Swaps(self.numbering.stored.swaps, self._position)
         self._withdrawn: dict[Branch, Straggler] = {}
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
@@ -194,7 +194,7 @@ class Hosted:
             self._note_activity()
             self.attempt.gate.let_cancel_spread()
 
-        if self.attempt.cancellation.is_delivered and self.attempt.replay.cancelled_at is None:
+        if self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None:
             cancel()  # its steps may be running
         else:
             self.attempt.gate.let_cancel_spread(cancel)
@@ -254,7 +254,7 @@ class Hosted:
         carried = tuple(caller.unstored)
         branch.add_twins(carried if twin is None else (*carried, twin))
         self._open[branch] = group
-        attempt.replay.unclaimed.pop(f"{prefix}1", None)
+        attempt.cursor.claim(f"{prefix}1")
         self._callers.add(task := asyncio.current_task())
         branch.serve(task)
         self._note_activity()
@@ -412,7 +412,7 @@ class Hosted:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
         elif rounds < QUIET_ROUNDS:
             self._schedule_check(0, activity_count, rounds + 1)
-        elif attempt.replay.is_over and not attempt.replay.unclaimed:
+        elif attempt.cursor.is_caught_up:
             self._mark_idle()
             attempt.pump()
         else:
@@ -428,11 +428,11 @@ class Hosted:
 
     def _is_blocked(self) -> bool:
         """Return whether nothing but the outcome of an operation can move the code."""
-        replay, branches = self.attempt.replay, self.attempt.scheduler.branches
-        records = [replay.recorded.get(branch.position) for branch in self._open if branch.hosted is None]
+        history, branches = self.attempt.history, self.attempt.scheduler.branches
+        records = [history.recorded.get(branch.position) for branch in self._open if branch.hosted is None]
         for one in records:  # an asyncio timer may have ended such a wait in an earlier pass, and will do so again
             if one is not None and one.completed is None:
-                is_withdrawn = replay.closed_as(one) == "cancelled"
+                is_withdrawn = history.closed_as(one) == "cancelled"
                 if is_withdrawn or (one.kind != "request" and None not in records):
                     return False
         others = (task for task in self.tasks if task not in self._callers and task not in branches)

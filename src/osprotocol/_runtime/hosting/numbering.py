@@ -13,6 +13,7 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import HOSTED, after, host_of
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Arguments
+from osprotocol._runtime.compat.old_journals import counts_draws
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
@@ -21,6 +22,7 @@ from osprotocol._runtime.hosting.twins import MixedUpError, Twins
 from osprotocol._runtime.marks import Subject, short_digest, subject_of
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.stored.markers import AdapterPath
 from osprotocol.workflow import Workflow, step_definition
 
 _NUMBER_BYTES = 5
@@ -49,7 +51,7 @@ class Numbering:
     def __init__(self, attempt: Attempt, position: str) -> None:
         self._attempt, self.position = attempt, position
         self._twins: dict[str, Twins] = {}
-        self.stored = attempt.local(Stored).read(attempt)
+        self.stored = attempt.local(Stored).read(attempt.history)
         self.root = Lineage(attempt.caller.scope, set())
 
     @property
@@ -89,32 +91,32 @@ class Numbering:
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
         """Return whether the journal has a record of the operation that this task would get if it called now."""
         prefix = self._known_prefix(name, arguments, content)
-        return prefix is not None and not self._attempt.replay.undone.at(f"{prefix}1")
+        return prefix is not None and not self._attempt.history.undone.at(f"{prefix}1")
 
     def record_of(self, name: str, arguments: Any, content: Any = None) -> Recorded | None:
         """Return that record, even if a retry has undone it; None if there is none."""
         return self.records.get(f"{self._known_prefix(name, arguments, content)}1")
 
-    def takes_patch(self, name: str, *, is_recorded: bool) -> bool:
+    def takes_new_path(self, path: AdapterPath, *, is_recorded: bool) -> bool:
         """Return False where a release up to 0.2.0 may have got before. The answer is the same in every pass."""
-        attempt, replay = self._attempt, self._attempt.replay
-        if replay.counts_draws(attempt.claim.state):  # no such release has executed the run
+        attempt, history = self._attempt, self._attempt.history
+        if counts_draws(history, attempt.claim.state):  # no such release has executed the run
             attempt.out.require_format(STABLE_REPLAY)
             return True
-        last = replay.last_delivered
+        last = attempt.cursor.last_delivered
         if not is_recorded and (attempt.journal.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
-            attempt.journal.take_patch(self.position, name)
-        return (self.position, name) in replay.patches
+            attempt.journal.mark(self.position, path)
+        return history.markers.has(self.position, path)
 
     def records_of(self, name: str, arguments: Any, content: Any = None) -> list[Recorded]:
         """Return the records of that operation, and of those in it, that this pass can replay or reuse."""
-        replay, prefix = self._attempt.replay, self._known_prefix(name, arguments, content)
+        history, prefix = self._attempt.history, self._known_prefix(name, arguments, content)
         if prefix is None:
             return []
         own = self.records.get(f"{prefix}1")
         found = [own] if own else [one for position, one in self.records.items() if position.startswith(prefix)]
-        reusable = () if host_of(f"{prefix}1") in self._attempt.matcher.diverged else replay.reusable.by_id
-        return [one for one in found if one.position in replay.recorded or (id(one) in reusable and not one.failure)]
+        reusable = () if host_of(f"{prefix}1") in self._attempt.matcher.diverged else history.reusable.by_id
+        return [one for one in found if one.position in history.recorded or (id(one) in reusable and not one.failure)]
 
     @cached_property
     def recorded_names(self) -> set[str]:
@@ -124,41 +126,41 @@ class Numbering:
     @cached_property
     def records(self) -> dict[str, Recorded]:
         """The records that earlier passes and attempts have made here, by position."""
-        replay, prefix = self._attempt.replay, f"{self.position}."
-        records = {one.position: one for one in (*replay.undone, *replay.reusable)} | replay.recorded
+        history, prefix = self._attempt.history, f"{self.position}."
+        records = {one.position: one for one in (*history.undone, *history.reusable)} | history.recorded
         return {position: one for position, one in records.items() if position.startswith(prefix)}
 
     def _known_prefix(self, name: str, arguments: Any, content: Any) -> str | None:
-        caller, replay = self.caller, self._attempt.replay
-        if not (replay.recorded or replay.reusable or replay.undone):
+        caller, history = self.caller, self._attempt.history
+        if not history.has_operations:
             return None
         identity, subject = self._arguments(name, arguments), subject_of(content)
         for call in dict.fromkeys(f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])):
             label = self._twins_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
-            if replay.knows_branch(prefix := self._numbered(call, label)):
+            if self.stored.knows_branch(prefix := self._numbered(call, label)):
                 return prefix
         return None
 
     def _arguments(self, name: str, arguments: Any) -> Arguments:
         """Return what identifies an operation: as release 0.2.0 read it, if that has numbered such operations here."""
-        found, replay = Arguments(_identifying(name, arguments), {}), self._attempt.replay
-        if found.is_restated and (replay.recorded or replay.reusable or replay.undone):
+        found, history = Arguments(_identifying(name, arguments), {}), self._attempt.history
+        if found.is_restated and history.has_operations:
             call = f"{name} {found.released.digest}"
-            if self._kind_of(call) in replay.marks or replay.knows_branch(self._numbered(call, "1")):
+            if self._kind_of(call) in history.twins or self.stored.knows_branch(self._numbered(call, "1")):
                 return found.released
         return found
 
     @property
     def is_replaying(self) -> bool:
         """Whether the journal has undelivered outcomes, or operations here or after this code not yet called again."""
-        replay = self._attempt.replay
-        is_ahead = not replay.is_over or self.was_passed
-        return is_ahead or any(position.startswith(f"{self.position}.") for position in replay.unclaimed)
+        cursor = self._attempt.cursor
+        is_ahead = not cursor.is_over or self.was_passed
+        return is_ahead or any(position.startswith(f"{self.position}.") for position in cursor.unclaimed)
 
     @property
     def was_passed(self) -> bool:
         """Whether the workflow has gone on after this code."""
-        return self._attempt.replay.has_passed(after(host_of(self.position) or self.position))
+        return self._attempt.history.has_passed(after(host_of(self.position) or self.position))
 
     @property
     def has_old_steps(self) -> bool:
@@ -166,21 +168,21 @@ class Numbering:
 
         Also if that code has ended without any step: calls that are steps today were none then.
         """
-        is_old = self._attempt.replay.old_hosts.get(host_of(self.position) or self.position)
+        is_old = self.stored.old_hosts.get(host_of(self.position) or self.position)
         return self.was_passed if is_old is None else is_old
 
     def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], Twin] | None]:
-        identity, replay = self._arguments(name, arguments), self._attempt.replay
+        identity, history = self._arguments(name, arguments), self._attempt.history
         call = f"{name} {identity.digest}"
         label, twin = self._claim(call, subject)
         prefix = self._numbered(call, label)
-        if identity.is_restated and name not in _TRACELESS and not replay.knows_branch(prefix):
+        if identity.is_restated and name not in _TRACELESS and not self.stored.knows_branch(prefix):
             self._attempt.out.require_format(STABLE_REPLAY)
-        is_settled = not (replay.recorded or replay.reusable or replay.undone) or replay.knows_branch(prefix)
+        is_settled = not history.has_operations or self.stored.knows_branch(prefix)
         if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
             call = f"{name} {identity.old_digests[0]}"
             old = self._numbered(call, self._claim(call, Subject())[0])
-            return (old, None) if replay.knows_branch(old) else (prefix, twin)
+            return (old, None) if self.stored.knows_branch(old) else (prefix, twin)
         return prefix, twin
 
     def _claim(self, call: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], Twin] | None]:
@@ -197,7 +199,7 @@ class Numbering:
                 Difference(self.position, "equal operations", "them in another order", text, {})
             )
             raise asyncio.CancelledError("the run no longer runs here") from None
-        if self._attempt.replay.reusable and self._twins_of(call).has_replaced(caller, turn, subject, label):
+        if self._attempt.history.reusable and self._twins_of(call).has_replaced(caller, turn, subject, label):
             self._attempt.matcher.diverged.add(host_of(self.position) or self.position)
         if not (subject.exact or self.root.born):
             return label, None  # no other task runs concurrently
@@ -221,11 +223,12 @@ class Numbering:
         return twins.with_count(twin)
 
     def _twins_of(self, call: str) -> Twins:
-        twins, replay = self._twins.get(call), self._attempt.replay
+        twins, history = self._twins.get(call), self._attempt.history
         if twins is None:
-            marks = replay.marks.get(self._kind_of(call), {}) if replay.marks else {}
-            jobs = self.stored.jobs.get(self._kind_of(call), {}) if self.stored.jobs else {}
-            twins = Twins((jobs | marks).values(), lambda twin: twin.label not in marks or replay.keeps(twin))
+            stored = self.stored
+            of_records = history.twins.get(self._kind_of(call), {}) if history.twins else {}
+            jobs = stored.jobs.get(self._kind_of(call), {}) if stored.jobs else {}
+            twins = Twins((jobs | of_records).values(), lambda twin: twin.label not in of_records or stored.keeps(twin))
             self._twins[call] = twins
         return twins
 

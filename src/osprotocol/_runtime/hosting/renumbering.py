@@ -1,7 +1,7 @@
 """Lets a hosted operation keep its record after a safe edit, such as another duration, text or default field.
 
 Its position derives from its arguments, so the edit moves it. Once no other call can claim the record, the two
-positions are swapped, and a patch keeps that for later passes. The call is then checked like any other.
+positions are swapped, and a marker keeps that for later passes. The call is then checked like any other.
 """
 
 from __future__ import annotations
@@ -13,9 +13,7 @@ from osprotocol._runtime.calls.compare import is_edit_of
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.records import Recorded
-
-_SWAP = "osprotocol swap "
-"""Begins the name of the patch. Its number among the swaps and the other position follow."""
+from osprotocol._runtime.stored.markers import Swap
 
 
 class Renumbered(BaseException):
@@ -25,13 +23,13 @@ class Renumbered(BaseException):
 class Swaps:
     """The swapped positions of one `ctx.host`."""
 
-    def __init__(self, patches: list[tuple[str, str]], host: str) -> None:
+    def __init__(self, stored: list[tuple[str, Swap]], host: str) -> None:
         self._current_by_derived: dict[str, str] = {}
         self._derived_by_current: dict[str, str] = {}
         self._count = 0
-        own = ((name.split()[-2:], at) for at, name in patches if name.startswith(_SWAP) and group_of(at) == host)
-        for _, one, other in sorted((int(number), one, other) for (number, one), other in own):
-            self._swap(one, other)
+        own = ((swap.number, swap.other, position) for position, swap in stored if group_of(position) == host)
+        for _, other, position in sorted(own):
+            self._swap(other, position)
 
     def prefix_for(self, prefix: str) -> str:
         """Return the prefix of the operation whose arguments give it this one."""
@@ -39,7 +37,7 @@ class Swaps:
 
     def add(self, attempt: Attempt, one: str, other: str) -> None:
         """Swap two positions, for good."""
-        attempt.journal.take_patch(other, f"{_SWAP}{self._count} {one}")
+        attempt.journal.mark(other, Swap(self._count, one))
         self._swap(one, other)
 
     def _swap(self, one: str, other: str) -> None:
@@ -51,11 +49,11 @@ class Swaps:
 
 def renumber(attempt: Attempt, swaps: Swaps, missing: Recorded) -> bool:
     """Give an unclaimed record to the edited call in the same `ctx.host`. Return whether there is one."""
-    replay, new_calls, host = attempt.replay, attempt.matcher.new_calls, group_of(missing.position)
+    history, new_calls, host = attempt.history, attempt.matcher.new_calls, group_of(missing.position)
     if missing.code in attempt.codes_elsewhere() - {attempt.claim.workflow.code}:
         return False
     calls = {one: call for one in attempt.scheduler.branches.values() if (call := new_calls.get(one.position))}
-    is_answered = missing.completed is None and replay.closed_as(missing) is not None
+    is_answered = missing.completed is None and history.closed_as(missing) is not None
     if is_answered and any(call.kind in ("step", "child") for call in calls.values()):
         return False  # it may be what the answer was to decide
     for branch, call in calls.items():

@@ -1,40 +1,74 @@
-"""The patches that decide positions in `ctx.host`. They are read once for all hosts of an attempt."""
+"""What the history says about positions in `ctx.host`. It is indexed once for all hosts of an attempt."""
 
 from __future__ import annotations
 
+from functools import cached_property
+
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
+from osprotocol._lifecycle.positions import furthest
+from osprotocol._runtime.compat import old_journals
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.marks import TwinIndex, index_twins
+from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import Twin
-from osprotocol._runtime.stored.markers import HostedJob, parse_marker
+from osprotocol._runtime.stored.markers import HostedJob, Swap
 
 
 class Stored:
     """What earlier passes have stored.
 
     Attributes:
-        jobs: the marks of the jobs that they began.
-        patches: the positions and names of all other patches.
+        jobs: the twins of the jobs that they began.
+        swaps: their swaps, each with its position.
     """
+
+    _history: History
 
     def __init__(self) -> None:
         self.jobs: TwinIndex = {}
-        self.patches: list[tuple[str, str]] = []
+        self.swaps: list[tuple[str, Swap]] = []
         self._is_read = False
 
-    def read(self, attempt: Attempt) -> Stored:
-        """Read the patches, unless another host has."""
-        for position, name in () if self._is_read else attempt.replay.patches:
-            if isinstance(job := parse_marker(name), HostedJob):
-                index_twins([job.twin], self.jobs)
-            else:
-                self.patches.append((position, name))
-        self._is_read = True
+    def read(self, history: History) -> Stored:
+        """Read the markers, unless another host has."""
+        if not self._is_read:
+            self._is_read = True
+            self._history = history
+            index_twins((job.twin for _, job in history.markers.of(HostedJob)), self.jobs)
+            self.swaps = list(history.markers.of(Swap))
         return self
 
     def keep_job(self, attempt: Attempt, host: str, twin: Twin) -> None:
-        """Store the mark of a new job before its first effect. The idempotency keys of its steps depend on it."""
-        kind, label = twin.kind, twin.label
-        if all(label not in marks.get(kind, ()) for marks in (attempt.replay.marks, self.jobs)):
+        """Store the twin of a new job before its first effect. The idempotency keys of its steps depend on it."""
+        if not (_has(self._history.twins, twin) or _has(self.jobs, twin)):
             attempt.out.require_format(SAFE_RECOVERY)
             attempt.journal.mark(host, HostedJob(twin))
+
+    def knows_branch(self, prefix: str) -> bool:
+        """Return whether an earlier pass or attempt recorded anything in the branch with this prefix."""
+        return prefix.removesuffix(".") in self._branches
+
+    def keeps(self, twin: Twin) -> bool:
+        """Return whether a record that still has its position carries a twin."""
+        return _has(self._kept_twins, twin)
+
+    @cached_property
+    def old_hosts(self) -> dict[str, bool]:
+        """See `old_journals.old_hosts`."""
+        return old_journals.old_hosts(self._history)
+
+    @cached_property
+    def _branches(self) -> dict[str, int]:
+        leftovers = (*self._history.reusable, *self._history.undone)
+        return furthest([*self._history.recorded, *(record.position for record in leftovers)])
+
+    @cached_property
+    def _kept_twins(self) -> TwinIndex:
+        kept: TwinIndex = {}
+        for record in self._history.recorded.values():
+            index_twins(record.details.twins, kept)
+        return kept
+
+
+def _has(index: TwinIndex, twin: Twin) -> bool:
+    return twin.label in index.get(twin.kind, ())

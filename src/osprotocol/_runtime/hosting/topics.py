@@ -64,7 +64,7 @@ def _is_in_journal(subject: Subject) -> bool:
     attempt = executing_attempt.get()
     if attempt is None:
         return False
-    return any(mark.timeless == subject.timeless for marks in attempt.replay.marks.values() for mark in marks.values())
+    return any(mark.timeless == subject.timeless for marks in attempt.history.twins.values() for mark in marks.values())
 
 
 def _narrowed(topic: str, subject: Subject) -> str:

@@ -105,7 +105,7 @@ class _ApprovalCall(RequestCall):
         return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept)
 
     def _is_kept(self, request_id: str) -> bool:
-        rejections = (one.begun for one in list(self.attempt.replay.recorded.values()) if one.is_denied)
+        rejections = (one.begun for one in list(self.attempt.history.recorded.values()) if one.is_denied)
         return any(begun and decode(begun.value)["requestId"] == request_id for begun in rejections)
 
     def outcome_of(self, request: RequestState) -> str | None:

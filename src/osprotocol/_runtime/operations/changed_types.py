@@ -6,8 +6,8 @@ from typing import Any
 
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.replay import RENAME
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.events import RENAME
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.ignored_fields import Rename, renamed_fields, renamed_keys
@@ -36,7 +36,7 @@ def check_type(
         difference = _difference(key, codec.what, rename)
         if not rename.is_proven:
             attempt.claim.warn_once(f"{difference.text}. {difference.remedy}")
-        elif difference.accept not in attempt.replay.accepted_renames:
+        elif difference.accept not in attempt.history.accepts.renames:
             attempt.stop_for_mismatch(difference)
             raise Unwind
 

@@ -32,7 +32,7 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
         report_losses(attempt, attempt.claim.workflow.parameters.what, list(losses), is_input=True)
     if not branch.is_stopped:
-        attempt.replay.set_continuing((*attempt.replay.continuing, position))
+        attempt.cursor.set_continuing((*attempt.cursor.continuing, position))
     if is_new:
         # An earlier cancel is delivered here. The record keeps a replay from waiting for a later one.
         await attempt.pass_boundary(branch, durable=False)

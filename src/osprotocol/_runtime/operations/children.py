@@ -176,7 +176,7 @@ class _ChildCall(RunCall):
     def _limit_wait(self) -> None:
         """Let a race wait only for the cleanup time if its loser's cleanup needs attention, which may take days."""
         attempt = self.attempt
-        held = next((one for one in attempt.replay.held_children if self.id in (one.value or "")), None)
+        held = next((one for one in attempt.history.held_children if self.id in (one.value or "")), None)
         if held is not None and self.position in attempt.scheduler.answers and self.branch.has_lost:
             entry = self.entry("child.completed", lost_outcome(self.id))
             until = held.at + attempt.cancellation.clock.period_us
@@ -189,7 +189,7 @@ class _ChildCall(RunCall):
             fetch(attempt, outcome, self.finish)
         elif outcome and self.position in attempt.scheduler.answers and not self._is_cancelled_with_parent(outcome):
             attempt.scheduler.listen(self.position, None)
-            event = attempt.replay.answered.pop(self.position, None)
+            event = attempt.history.take_answer(self.position)
             if event is not None and self.id in (event.value or ""):
                 moment = Moment(event.at, event.number)
             else:  # it ended during an earlier attempt, or the event has not reached this process yet
@@ -272,14 +272,14 @@ async def run_child(
         if not attempt.journal.replayed(branch, position):
             await attempt.scheduler.outcome(branch, position)
         return _outcome(child, ended, recorded)
-    if recorded is None and attempt.replay.reusable:
+    if recorded is None and attempt.history.reusable:
         await _drop_withdrawn(child, branch)
     reusable = await take_reusable(attempt, branch, position, child) if recorded is None else None
     if reusable is not None and reusable.completed is not None:
         return _outcome(child, reusable.completed.value, reusable)
     if recorded is None and reusable is None:  # a child run that an earlier release started is not checked again
         workflow.output.check()
-        if attempt.replay.retry_event or attempt.matcher.lent:
+        if attempt.history.retry_event or attempt.matcher.lent:
             outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
             if chosen := await ask_before_start(attempt, branch, child, workflow.output, outcome_with):
                 return _outcome(child, chosen.value, None)
@@ -300,7 +300,7 @@ async def run_child(
         child.id = decode(recorded.begun.value)["runId"]
         if branch.has_lost:
             child.withdraw()
-        if attempt.replay.has_passed(after(position)):
+        if attempt.history.has_passed(after(position)):
             raise  # the code continued without it
     child.branch, child.wait = branch, Wait()
     child.draws = attempt.caller.draws_checksum
@@ -331,12 +331,12 @@ async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
     Unless the call loses again, a new child run starts.
     """
     attempt = child.attempt
-    for reusable in attempt.replay.reusable.at(child.position) if branch.race is not None else ():
+    for reusable in attempt.history.reusable.at(child.position) if branch.race is not None else ():
         ended = reusable.completed
         if reusable.kind == "child" and ended is not None and _is_withdrawn(ended) and not reusable.details.lost_race:
             await attempt.pass_boundary(branch, durable=False)
             await attempt.agenda.await_old_turn(branch, ended)
-            attempt.replay.reusable.take(child.position, "child", reusable.name, reusable.digest)
+            attempt.history.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 
 def _is_withdrawn(ended: Event) -> bool:
@@ -353,7 +353,7 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     if recorded.begun is None:
         return None
     previous_id = str(decode(recorded.begun.value)["runId"])
-    if child.position in attempt.replay.recorded:
+    if child.position in attempt.history.recorded:
         child.id = previous_id
         return None
     how = decode(recorded.begun.value).get("repeat", "retry")

@@ -43,8 +43,8 @@ from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.starts import start_run
 from osprotocol._runtime.operations.steps import execute_step
-from osprotocol._runtime.replay import COUNTED_DRAWS
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedDraws
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, has_large_value
 from osprotocol.context import Context
@@ -369,10 +369,10 @@ class EmbeddedContext(Context):
         position = attempt.enter(call).next_position()
         draws = attempt.caller.draws or attempt.caller.begin_draws(attempt.claim.state)
         if draws.are_counted:
-            attempt.journal.take_patch(*COUNTED_DRAWS)
+            attempt.journal.mark(WHOLE_RUN, CountedDraws())
         key = draws.key_at(position, kind)
         if is_users(call[1].co_filename):  # an adapter matches its own calls
-            is_late = attempt.journal.has_new_outcome or attempt.replay.is_past_retry
+            is_late = attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
             draws.note_seen(position, key, is_late_uuid=kind == "uuid" and is_late)
         return position, key
 
@@ -396,11 +396,11 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
-    if (missing := attempt.replay.expected) is not None and behind([position], [missing.position]):
+    if (missing := attempt.cursor.expected) is not None and behind([position], [missing.position]):
         attempt.stop_if_unclaimed("it has passed that position")  # repaired code would trip over its record
         raise Unwind
     key, draws = None if key == position else key, attempt.caller.draws
-    reusable = attempt.replay.reusable.take(position, "value", name, key)
+    reusable = attempt.history.reusable.take(position, "value", name, key)
     if reusable is not None and reusable.position != position and not (draws and draws.unconfirmed):
         reusable = None
     value = make() if reusable is None else reusable.last.value or "0"
@@ -432,11 +432,11 @@ async def execute(attempt: Attempt) -> Any:
         enter_run(attempt.claim.state)
     context = EmbeddedContext(attempt)
     running.set(OwnCode(context, attempt.diagnostics.record, attempt.claim.id))
-    stored: str | bytes = attempt.replay.input or "null"
+    stored: str | bytes = attempt.history.input or "null"
     root = attempt.scheduler.root
     assert root is not None
-    if has_large_value(attempt.replay.input):
-        stored = expanded(await fetched(attempt, root, attempt.replay.take_input()))
+    if has_large_value(attempt.history.input):
+        stored = expanded(await fetched(attempt, root, attempt.history.take_input()))
     args, kwargs = load_input(attempt, stored)
     try:
         return await attempt.claim.workflow.function(context, *args, **kwargs)

@@ -54,8 +54,8 @@ def _write_state(name: str, text: str, journal: Journal) -> None:
     secrets = notes_in(text).get(SECRETS)
     head = f'{{"schema":{encode(secrets)},"value":' if secrets else '{"value":'
     record = with_last_field(head, _storable(journal.out, text))
-    if journal.replay.published.get(name) != record:
-        journal.replay.published[name] = str(record)
+    if journal.history.published.get(name) != record:
+        journal.history.note_published(name, str(record))
         journal.record(c.Entry(PUBLISHED, None, name, value=record))
 
 
@@ -88,15 +88,15 @@ class _ReceivedCall(Call[Any]):
             raise InvalidOptionError(f"call {name!r}", "is already answered; reply to it or reject it only once")
         text = dump_undeclared(value, f"answer to call {name!r}", "reply")
         del attempt.local(_OpenCalls)[number]
-        earlier = attempt.replay.call_answers.get(number)
-        if earlier is None and attempt.replay.continuing and attempt.replay.is_left_behind(branch.position):
+        earlier = attempt.history.call_answers.get(number)
+        if earlier is None and attempt.cursor.continuing and attempt.cursor.is_left_behind(branch.position):
             attempt.journal.after_replay(number, partial(_withhold_answer, name, number, attempt.out))
         elif earlier is None:
             attempt.journal.after_replay(number, partial(_write_answer, name, number, outcome, text, attempt.out))
         elif (told := decode(earlier.value)["outcome"]) not in (outcome, "ended"):
             before, now = ("a reply" if one == "replied" else "a rejection" for one in (told, outcome))
             problem = f"The caller of {name!r} has received {before}, but the code now gives {now}"
-            if earlier.number < attempt.replay.retry_event:
+            if earlier.number < attempt.history.retry_event:
                 attempt.claim.warn_once(f"{problem}, after a retry. The first answer stands.")
             else:
                 attempt.stop_for_mismatch(Difference(f"call {number}", before, now, problem, {}))
@@ -124,7 +124,7 @@ def _unordered(data: Any) -> Any:
 def end_open_calls(attempt: Attempt) -> None:
     """Tell the callers who still wait that the chapter which read their calls is over."""
     for number, name in attempt.local(_OpenCalls).items():
-        if number not in attempt.replay.call_answers:
+        if number not in attempt.history.call_answers:
             _write_answer(name, number, "ended", _NEW_CHAPTER, attempt.out)
 
 

@@ -25,7 +25,7 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
         return lent
     if cut_off := attempt.matcher.find_cut_off(branch.position, call):
         return cut_off
-    count, reusable = None, attempt.replay.reusable
+    count, reusable = None, attempt.history.reusable
     while (
         (found := attempt.matcher.suspects(branch.position, call))
         and branch.group is not None
@@ -63,9 +63,9 @@ async def ask_before_start(
     `outcome_of` returns the value of the record for the JSON of a `result` that they give.
     """
     position = branch.position
-    known = attempt.replay.recorded.get(position)
+    known = attempt.history.recorded.get(position)
     is_asked = known is not None and known.is_attention
-    doubt = await find_doubt(attempt, branch, call) if attempt.replay.reusable or attempt.matcher.lent else None
+    doubt = await find_doubt(attempt, branch, call) if attempt.history.reusable or attempt.matcher.lent else None
     if doubt is None and not is_asked:
         return None
     await attempt.pass_boundary(branch, durable=False)

@@ -53,14 +53,14 @@ class FanOut(BranchGroup):
         if branch.is_stopped and branch.may_clean_up and branch.code:
             raise BranchStopped
         self._slots, self._progress = max_concurrency or self.size, progress
-        recorded, first = attempt.replay.recorded, []
+        recorded, first = attempt.history.recorded, []
         for number in range(self.size):
             # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
             if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:
                 self._waiting.append(number)
             else:
                 first.append(number)
-        self._begin(first, make, is_replayed=not attempt.replay.is_over or f"{position}.1.1" in recorded)
+        self._begin(first, make, is_replayed=not attempt.cursor.is_over or f"{position}.1.1" in recorded)
         self._begin_next(make)
         try:
             await self._join()
@@ -133,9 +133,9 @@ class FanOut(BranchGroup):
 
     def _has_lost_before(self, branch: Branch) -> bool:
         """Return whether an earlier attempt got past this race without an outcome of that branch."""
-        replay, first = self._attempt.replay, f"{branch.prefix}1"
-        has_outcome = replay.reusable.at(first) or self._attempt.journal.has_outcome(first)
-        return bool(replay.reusable.at(after(self.position))) and not has_outcome
+        history, first = self._attempt.history, f"{branch.prefix}1"
+        has_outcome = history.reusable.at(first) or self._attempt.journal.has_outcome(first)
+        return bool(history.reusable.at(after(self.position))) and not has_outcome
 
     def _warn_of_new_winner(self, branch: Branch) -> None:
         if branch.operation.startswith("ctx.wait_for"):  # a sleep leaves no outcome, and other operations lose again
@@ -157,8 +157,8 @@ class FanOut(BranchGroup):
 
     def _on_end(self, branch: Branch, make: _Make) -> None:
         attempt = self._attempt
-        if (continuing := attempt.replay.continuing) and not isinstance(self.failure, ChapterEnded):
-            attempt.replay.set_continuing(at for at in continuing if not at.startswith(branch.prefix))
+        if (continuing := attempt.cursor.continuing) and not isinstance(self.failure, ChapterEnded):
+            attempt.cursor.set_continuing(at for at in continuing if not at.startswith(branch.prefix))
         self._left -= 1
         if self._progress is not None:
             self._progress.count()

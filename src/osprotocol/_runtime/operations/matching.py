@@ -17,8 +17,8 @@ from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.operations.changed_types import check_type, warn_of_renamed_keys
 from osprotocol._runtime.operations.lookups import fetch_now, fetched
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import ACCEPTED
 from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._runtime.stored.events import ACCEPTED
 from osprotocol._values.large import expanded, has_large_value
 from osprotocol._values.serialization.codec import Codec
 
@@ -32,13 +32,13 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     Raises:
         Unwind: the record is of another call; the run is stopped before any further effect.
     """
-    matcher, replay = attempt.matcher, attempt.replay
+    matcher, history = attempt.matcher, attempt.history
     loose, found = matcher.loose, matcher.compare(position, call)
-    is_in_doubt = found is None and replay.crashes and not _may_be_renumbered(attempt, position, call)
+    is_in_doubt = found is None and history.crashes and not _may_be_renumbered(attempt, position, call)
     if is_in_doubt and attempt.stop_if_crashed(position, call.description):
         raise Unwind
     if matcher.loose > loose and attempt.may_have_late_patch():  # the other path may fit exactly
-        found = Conflict(replay.recorded[position], None, may_replace=True)
+        found = Conflict(history.recorded[position], None, may_replace=True)
     if not isinstance(found, Conflict):
         return found
     recorded = found.recorded
@@ -58,7 +58,7 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
 
 def _may_be_renumbered(attempt: Attempt, position: str, call: OperationCall) -> bool:
     """Return whether a hosted call is the edit of an open operation, whose record it has yet to get."""
-    beside = (one for at, one in attempt.replay.unclaimed.items() if group_of(at) == group_of(position))
+    beside = (one for at, one in attempt.cursor.unclaimed.items() if group_of(at) == group_of(position))
     return bool(host_of(position)) and any(is_edit_of(call, one) for one in beside)
 
 
@@ -78,7 +78,7 @@ def load(
     if declared is not None and declared.has_classes:
         check_type(attempt, key, declared, expanded(cast(str, data)), value)
     if declared is not None and declared.has_optional_keys:
-        recorded = attempt.replay.recorded.get(key)
+        recorded = attempt.history.recorded.get(key)
         if recorded is None or not attempt.caller.has_written(recorded):
             warn_of_renamed_keys(attempt, key, declared, expanded(cast(str, data)), value)
     return value
@@ -86,7 +86,7 @@ def load(
 
 async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: OperationCall) -> Recorded | None:
     """Take the reusable record that matches a call, and record its outcome at the new position if it has one."""
-    if not attempt.replay.reusable:
+    if not attempt.history.reusable:
         return None
     await attempt.pass_boundary(branch, durable=False)
     if call.kind == "request" and host_of(position) in attempt.matcher.diverged:
@@ -105,7 +105,7 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         attempt.caller.draws.note_reuse(position, reused)
     if reused.completed is None:
         return
-    attempt.replay.note_reuse(reused)
+    attempt.history.note_reuse(reused)
     _warn_of_reuse(attempt, branch, reused)
     if has_large_value(reused.completed.value):
         reused.set_value(await fetched(attempt, branch, reused.completed.value))
@@ -122,6 +122,6 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
 def _warn_of_reuse(attempt: Attempt, branch: Branch, reused: Recorded) -> None:
     if reused.is_unverified:
         attempt.claim.warn_once(reused.reuse_warning)
-    if attempt.replay.cancelled and attempt.replay.is_cleanup(reused.position) and not branch.is_cleaning_up:
+    if attempt.history.markers.is_cleanup(reused.position) and not branch.is_cleaning_up:
         text = f"{reused.description} already ran when an earlier attempt stopped its branch, and is not repeated"
         attempt.claim.warn_once(f"{text}; if it undid something, this retry has continued without that")

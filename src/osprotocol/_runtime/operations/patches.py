@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from enum import Enum, auto
 from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE
 from types import CodeType
 from typing import NoReturn, TypeAlias
@@ -13,10 +14,19 @@ from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.cleanup import frames_of_branch
-from osprotocol._runtime.replay import OLD_CODE, PATCH
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.events import PATCH
+from osprotocol._runtime.stored.markers import DeclinedPatch, OldCode
 
 _Line: TypeAlias = tuple[CodeType, int]
+
+
+class _Evidence(Enum):
+    """What the history says about a patch at one position."""
+
+    NEW_CODE = auto()
+    OLD_CODE = auto()
+    NONE = auto()
 
 
 class Patch:
@@ -38,42 +48,67 @@ class Patch:
         Raises:
             Unwind: the lines cannot agree, and the run was stopped.
         """
-        replay, position, line = attempt.replay, f"{branch.prefix}{branch.count + 1}", _calling_line()
-        is_recorded = (position, self._name) in replay.patches
-        if replay.crashes and not is_recorded and attempt.crashes_at(position):
-            attempt.out.require_format(SAFE_RECOVERY)
-            attempt.journal.take_patch(position, OLD_CODE + self._name)
-        is_old = (position, OLD_CODE + self._name) in replay.patches or replay.has_passed(position)
-        answer = is_recorded or not is_old or self._name in attempt.assumed
+        position = f"{branch.prefix}{branch.count + 1}"
+        line = _calling_line()
+        evidence = self._evidence_at(attempt, position)
+        answer = evidence is not _Evidence.OLD_CODE or self._name in attempt.assumed
         if not answer:
-            replay.declined.setdefault(self._name, position)
-        first, declined = self._first or line, (position, f"osprotocol declined {self._name}")
-        if line[0] is first[0] and line[1] <= first[1]:
-            self._first = line
-            if answer and not (is_recorded or is_old) and self._may_have_passed_before_retry(attempt):
-                attempt.journal.take_patch(*declined)
+            attempt.cursor.decline(self._name, position)
+        if self._leads(line):
+            if evidence is _Evidence.NONE and self._may_have_passed_before_retry(attempt):
+                attempt.journal.mark(position, DeclinedPatch(self._name))
                 answer = False
-            for prefix in (branch.prefix, None):
-                self._answers[prefix].append(answer)
+            self._remember(line, branch, answer)
         elif (earlier := self._unread(line, branch)) != {answer}:
-            # The next iteration may have taken the patch at the position at which this line declined it.
-            if is_recorded and declined not in replay.patches:
-                return True  # as a release up to 0.2.0 has answered
-            if True in earlier:
-                self._stop(attempt, position, first, line)
-            attempt.journal.take_patch(*declined)
-            return False
-        if answer and not is_recorded:
-            replay.note_patch(position, self._name)
+            return self._follow_first_line(attempt, position, line, earlier)
+        if answer and evidence is not _Evidence.NEW_CODE:
+            attempt.history.note_patch(position, self._name)
             attempt.journal.record(c.Entry(PATCH, position, self._name))
         return answer
 
+    def _evidence_at(self, attempt: Attempt, position: str) -> _Evidence:
+        """Return which code the run has taken. Where a crashed worker may have begun the old code, record that."""
+        history = attempt.history
+        if (position, self._name) in history.patches:
+            return _Evidence.NEW_CODE
+        if history.crashes and attempt.crashes_at(position):
+            attempt.out.require_format(SAFE_RECOVERY)
+            attempt.journal.mark(position, OldCode(self._name))
+        if history.markers.has(position, OldCode(self._name)) or history.has_passed(position):
+            return _Evidence.OLD_CODE
+        return _Evidence.NONE
+
+    def _leads(self, line: _Line) -> bool:
+        """Return whether a line is the first that has asked, or precedes it in the same function."""
+        code, number = line
+        first_code, first_number = self._first or line
+        return code is first_code and number <= first_number
+
+    def _remember(self, line: _Line, branch: Branch, answer: bool) -> None:
+        self._first = line
+        for prefix in (branch.prefix, None):
+            self._answers[prefix].append(answer)
+
+    def _follow_first_line(self, attempt: Attempt, position: str, line: _Line, earlier: set[bool]) -> bool:
+        """Answer for a later line, whose position alone would give another answer than the first line got."""
+        declined = DeclinedPatch(self._name)
+        # The next iteration may have taken the patch at the position at which this line declined it.
+        is_recorded = (position, self._name) in attempt.history.patches
+        if is_recorded and not attempt.history.markers.has(position, declined):
+            return True  # as a release up to 0.2.0 has answered
+        if True in earlier:
+            self._stop(attempt, position, self._first or line, line)
+        attempt.journal.mark(position, declined)
+        return False
+
     def _may_have_passed_before_retry(self, attempt: Attempt) -> bool:
         """Return whether code without this patch got beyond the failure, and completed calls that are still ahead."""
-        replay = attempt.replay
-        if self._name in replay.earlier_patches or not (attempt.journal.has_new_outcome or replay.is_past_retry):
+        history = attempt.history
+        if self._name in history.earlier_patches or not (
+            attempt.journal.has_new_outcome or attempt.cursor.is_past_retry
+        ):
             return False
-        calls = (one for one in replay.reusable if one.kind in ("step", "child") and one.completed is not None)
+        calls = (one for one in history.reusable if one.kind in ("step", "child") and one.completed is not None)
         return any(one.code != attempt.claim.workflow.code for one in calls)
 
     def _unread(self, line: _Line, branch: Branch | None) -> set[bool]:

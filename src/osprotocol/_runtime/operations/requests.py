@@ -38,8 +38,8 @@ from osprotocol._runtime.operations.chapters import reuse_request
 from osprotocol._runtime.operations.lookups import fetch, fetched, find, look_up
 from osprotocol._runtime.operations.matching import check_recorded, load, take_reusable
 from osprotocol._runtime.records import Recorded, describe
-from osprotocol._runtime.replay import RUN
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._runtime.stored.events import RUN
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
 from osprotocol._store import decisions, messages
 from osprotocol._store.interface import Reader
@@ -138,7 +138,7 @@ class RequestCall(OperationCall):
             return True
         if "message" in (tentative.name, self.name):
             return tentative.name == self.name and self._has_text_of(tentative)
-        return tentative.name == self.name or self.attempt.replay.closed_as(tentative) != "rejected"
+        return tentative.name == self.name or self.attempt.history.closed_as(tentative) != "rejected"
 
     def _has_text_of(self, recorded: Recorded) -> bool:
         return self.arguments.differing(recorded.fingerprint) is None
@@ -256,7 +256,7 @@ class _InputCall(RequestCall):
 
     def check_receiver(self, outcome: str, read_as: list[Any] | None, value: Any) -> None:
         """Compare the type with the one that first read the answer. Earlier releases kept only a digest of it."""
-        recorded = self.attempt.replay.recorded.get(self.position)
+        recorded = self.attempt.history.recorded.get(self.position)
         if read_as is None and recorded and recorded.fingerprint.rules == arguments_digest(self.rules, {}):
             return
         data, (checksum, rivals, keys) = value_in(outcome, "value"), read_as or ("", (), {})
@@ -304,9 +304,9 @@ class _MessageCall(_InputCall):
         return message_request(key, self.attempt.claim.epoch, self.position, name, topic, self.codec, self.timeout_ms)
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        attempt, replay, cursors = self.attempt, self.attempt.replay, self.attempt.local(_MessageCursors)
+        attempt, history, cursors = self.attempt, self.attempt.history, self.attempt.local(_MessageCursors)
         after = cursors.by_topic.get(command.topic or "", 0)
-        is_first = not replay.retry_event and self.position not in replay.recorded
+        is_first = not history.retry_event and self.position not in history.recorded
         if messages.wait_for(transaction, attempt.claim.key, command, after, is_first=is_first):
             cursors.by_topic = {}
         self.message_cursors = cursors.by_topic
@@ -340,7 +340,7 @@ class _WaitForCall(_MessageCall):
         self.attempt.out.require_format(STABLE_REPLAY)
 
     def head_of_outcome(self) -> str:
-        number = decode(self.attempt.replay.answered[self.position].value)["message"]
+        number = decode(self.attempt.history.answered[self.position].value)["message"]
         return f'{{"expired":false,"message":{number},"value":'
 
     def load(self, outcome: str) -> tuple[int, Any]:
@@ -402,8 +402,8 @@ async def ask(branch: Branch, call: RequestCall) -> str:
         raise BranchStopped
     attempt = call.attempt
     if call.config is not None and (attempt.claim.state.attempt > 1 or attempt.claim.state.origin is not None):
-        recorded = None if call.position in attempt.matcher.replaced else attempt.replay.recorded.get(call.position)
-        if recorded is not None and recorded.begun is not None and may_be_unread(attempt.replay, recorded):
+        recorded = None if call.position in attempt.matcher.replaced else attempt.history.recorded.get(call.position)
+        if recorded is not None and recorded.begun is not None and may_be_unread(attempt.history, recorded):
             attempt.out.transact(partial(decisions.note_used, request_id=decode(recorded.begun.value)["requestId"]))
     return outcome
 
@@ -420,7 +420,7 @@ async def _outcome_of(branch: Branch, call: RequestCall) -> str:
     reusable = await take_reusable(attempt, branch, position, call) if recorded is None else None
     if reusable is not None and reusable.completed is not None:
         return reusable.completed.value or "null"
-    if position not in attempt.replay.recorded and call.config is not None:
+    if position not in attempt.history.recorded and call.config is not None:
         # Check only new requests: an approval stays valid when its approver retries the run.
         check_config(call.config, parse_policy(attempt.claim.state.policy).starters)
     try:
@@ -428,22 +428,22 @@ async def _outcome_of(branch: Branch, call: RequestCall) -> str:
     except BranchStopped:
         pending = _newest_in_state(attempt.claim.state, position)
         is_unread = recorded is not None and branch.ended_chapter is not None
-        closed = attempt.replay.answered.get(position)
+        closed = attempt.history.answered.get(position)
         has_message = closed is not None and "message" in decode(closed.value)
-        has_answer = recorded is not None and attempt.replay.closed_as(recorded) in DECIDED_BY_PEOPLE
+        has_answer = recorded is not None and attempt.history.closed_as(recorded) in DECIDED_BY_PEOPLE
         if is_unread or has_message or has_answer or (pending is not None and pending.status == "open"):
             call.on_branch_stopped(branch)  # its process died before it could do this
         raise
     replaced = None
-    if recorded is None and position in attempt.replay.recorded:
+    if recorded is None and position in attempt.history.recorded:
         # The code has changed, and makes a different request from the one recorded here.
         if call.config is not None:
             check_config(call.config)
-        recorded = attempt.replay.recorded[position]
+        recorded = attempt.history.recorded[position]
         replaced = await find(attempt, branch, partial(_read_newest, attempt.claim.key, position))
         if replaced is None or not call.is_settled_by(recorded, replaced):
             recorded = None
-    carried = attempt.replay.take_carried(call.continues) if recorded is None and replaced is None else None
+    carried = attempt.history.take_carried(call.continues) if recorded is None and replaced is None else None
     wait = Wait()
 
     def take(request: RequestState) -> None:
@@ -583,7 +583,7 @@ async def ask_attention(
 
 def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment:
     """Return when a closed request was decided. For a message that is when it was sent, for an expiry the deadline."""
-    event = attempt.replay.answered.pop(position, None)
+    event = attempt.history.take_answer(position)
     data = {} if event is None or event.at != request.closed_at else decode(event.value)
     is_recorded = data.get("requestId") == request.id  # false if it was decided between two chapters
     if request.status == "expired":

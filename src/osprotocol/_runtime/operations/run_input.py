@@ -54,11 +54,11 @@ def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
     Raises:
         Unwind: the run is released to another worker, or asks for attention.
     """
-    replay, names = attempt.replay, ", ".join(fields)
-    has_started = bool(replay.recorded or replay.reusable or replay.undone) or attempt.claim.state.attempt > 1
+    history, names = attempt.history, ", ".join(fields)
+    has_started = history.has_operations or attempt.claim.state.attempt > 1
     would_lose = any(value is not None for value in fields.values())
     must_ask = would_lose and not has_started and attempt.claim.state.cancel == "none"
-    if not replay.is_input_accepted and (must_ask or attempt.codes_elsewhere(for_input=True)):
+    if not history.accepts.covers_input and (must_ask or attempt.codes_elsewhere(for_input=True)):
         text = f"The input of the run has fields that the code does not know, and would lose: {names}"
         problems = [{"path": path, "message": "is not a field of its type"} for path in fields]
         recorded, asked = f"an input with {names}", "an input without them"

@@ -45,7 +45,7 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     item_of = _child_item if starts_runs(fn) else _step_item
     items = [item_of(attempt, fn, value) for value in values]
     hidden = [item.digests[0] for item in items if not item.is_visible]
-    if len(set(hidden)) < len(hidden) and not attempt.replay.has_passed(position):
+    if len(set(hidden)) < len(hidden) and not attempt.history.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
     remaining = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].digests[0]))
     indexes_by_digest: dict[str | None, list[int]] = {}
@@ -55,7 +55,7 @@ def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], val
     order: dict[int, int] = {}
     unmatched = {}
     for number in range(len(items)):
-        if (recorded := attempt.replay.recorded.get(f"{position}.{number + 1}.1")) is not None:
+        if (recorded := attempt.history.recorded.get(f"{position}.{number + 1}.1")) is not None:
             same = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
             if same:
                 order[number] = number if number in same else same[0]
@@ -96,7 +96,7 @@ def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
         fits = recorded.digest is None or arguments.differing(recorded.fingerprint) is None
         return max(Likeness.CHANGED, identity.likeness(recorded, in_place=True)) if fits else Likeness.OTHER
 
-    old = arguments.old_digests if attempt.replay.recorded else ()
+    old = arguments.old_digests if attempt.history.recorded else ()
     old_with_parts = (format_fingerprint(Fingerprint(digest, identity.fingerprint.parts)) for digest in old)
     return _Item((identity.digest, *old, *old_with_parts), likeness, identity.is_visible)
 

@@ -142,7 +142,7 @@ class SharingCodec(StepCodec[Any]):
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
         try:
-            apply = partial(state.apply, has_displaced_steps=bool(self._attempt.replay.displaced))
+            apply = partial(state.apply, has_displaced_steps=bool(self._attempt.history.displaced))
             load(self._attempt, position, f"change by step {self._name}", apply, changes)
         except Unwind:
             if hosting.get() is None:

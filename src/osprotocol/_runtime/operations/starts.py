@@ -91,7 +91,7 @@ async def start_run(
         return call.result_of(recorded.completed)
     if recorded is None:
         workflow.output.check()
-        if (attempt.replay.retry_event or attempt.matcher.lent) and (
+        if (attempt.history.retry_event or attempt.matcher.lent) and (
             chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
             return call.result_of(chosen)

@@ -57,7 +57,7 @@ class StepCall(DescribedStep):
     def label(self, recorded: Recorded | None) -> None:
         """Set the key, digest and title for its records. A step that was begun before keeps its own."""
         attempt, definition = self.attempt, self.definition
-        if recorded is not None or attempt.replay.undone or attempt.replay.displaced:
+        if recorded is not None or attempt.history.undone or attempt.history.displaced:
             root = attempt.claim.state.root_of_steps
             key, kept = attempt.matcher.take_key(self, recorded, root)
             if kept is not None and kept.digest != self.digest:

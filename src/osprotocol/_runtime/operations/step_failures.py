@@ -14,8 +14,8 @@ from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
-from osprotocol._runtime.replay import KEY, RUN
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
+from osprotocol._runtime.stored.events import KEY, RUN
 from osprotocol._values.tagged.data import name_of, subclass_named
 from osprotocol._values.tagged.exceptions import dump_exception, load_exception, with_text
 from osprotocol.errors import (

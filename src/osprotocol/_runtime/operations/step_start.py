@@ -14,14 +14,13 @@ from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.step_call import StepCall
-from osprotocol._runtime.replay import KEY
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.events import KEY
+from osprotocol._runtime.stored.markers import FirstStep
 from osprotocol._values.json import encode
 from osprotocol.errors import BudgetExceededError
 
-_FIRST_STEP = "1", "osprotocol first step"
-"""Our patch in a run with an expiry whose first step had to wait. It tells the next worker whether that has begun."""
-_WAITS, _BEGUN = '"waits"', '"begun"'
+_FIRST_POSITION = "1"
 
 
 def start_entry(call: StepCall) -> c.Entry:
@@ -54,12 +53,14 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededEr
         Unwind, BranchStopped: as `Attempt.pass_boundary`.
     """
     attempt, branch = call.attempt, call.branch
-    expires_at = attempt.claim.state.expires_at if call.position == _FIRST_STEP[0] and _has_not_begun(attempt) else None
+    expires_at = (
+        attempt.claim.state.expires_at if call.position == _FIRST_POSITION and _has_not_begun(attempt) else None
+    )
     timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
             if timer is not None and _may_wait(attempt, slots):
-                attempt.journal.take_patch(*_FIRST_STEP, _WAITS)
+                attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.WAITS)
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
                 return error
@@ -109,8 +110,9 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
     """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
     attempt, branch = call.attempt, call.branch
     try:
-        if has_waited := may_expire and _FIRST_STEP in attempt.replay.patches:
-            attempt.journal.take_patch(*_FIRST_STEP, _BEGUN)
+        has_waited = may_expire and attempt.history.markers.has(_FIRST_POSITION, FirstStep())
+        if has_waited:
+            attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.BEGUN)
         if call.definition.options.at_most_once:
             attempt.journal.record(entry := start_entry(call))
             attempt.out.set_starting(branch, entry)
@@ -120,7 +122,7 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
                 return False
         if may_expire:
             _expire(attempt)
-            attempt.replay.note_patch(*_FIRST_STEP, _BEGUN)
+            attempt.history.note_patch(_FIRST_POSITION, FirstStep.name, FirstStep.BEGUN)
         if attempt.claim.is_over:
             raise Unwind
         attempt.out.set_starting(branch, None)
@@ -132,9 +134,10 @@ async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
 
 def _has_not_begun(attempt: Attempt) -> bool:
     """Return whether it is certain that no worker has begun the first step of a run."""
-    replay, state = attempt.replay, attempt.claim.state
-    is_first_claim = state.chapter == 1 and replay.counts["run.claimed"] == 1
-    return replay.patches.get(_FIRST_STEP, _WAITS if is_first_claim else _BEGUN) == _WAITS
+    marked = attempt.history.markers.value_of(_FIRST_POSITION, FirstStep())
+    if marked is not None:
+        return marked == FirstStep.WAITS
+    return attempt.claim.state.chapter == 1 and attempt.history.counts["run.claimed"] == 1
 
 
 def _expire(attempt: Attempt) -> None:

@@ -36,9 +36,9 @@ from osprotocol._runtime.operations.step_try import Ending, Try
 from osprotocol._runtime.operations.transactional import add_receipt, has_receipt_key
 from osprotocol._runtime.records import CUT_OFF, Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
-from osprotocol._runtime.replay import KEY, POSTPONED
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.step_hooks import with_hooks
+from osprotocol._runtime.stored.events import KEY, POSTPONED
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import has_large_value
 from osprotocol.errors import (
@@ -67,9 +67,9 @@ async def execute_step(
         call.match_first_release(fn, args, kwargs)
     else:
         call = StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
-    arguments, definition, replay = call.arguments, call.definition, attempt.replay
-    recorded = check_recorded(attempt, call.position, call) if replay.recorded or replay.crashes else None
-    if recorded is not None and replay.reusable.by_id:
+    arguments, definition, history = call.arguments, call.definition, attempt.history
+    recorded = check_recorded(attempt, call.position, call) if history.recorded or history.crashes else None
+    if recorded is not None and history.reusable.by_id:
         attempt.matcher.note_divergence(call.position)
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
@@ -81,31 +81,31 @@ async def execute_step(
         if not attempt.journal.replayed(branch, call.position):
             await attempt.scheduler.outcome(branch, call.position)
         return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
-    if recorded is None and (replay.reusable.by_id or replay.undone.by_id):
+    if recorded is None and (history.reusable.by_id or history.undone.by_id):
         call.respell()
     call.complete()
     if (recorded is None or recorded.is_interrupted) and call.identity is not None and call.identity.is_restated:
         attempt.out.require_format(STABLE_REPLAY)
     uncertain = None
-    if recorded is None and replay.reusable.by_id:
+    if recorded is None and history.reusable.by_id:
         await attempt.pass_boundary(branch, durable=False)
         uncertain = attempt.matcher.find_reusable(call)
         if uncertain is not None and uncertain.likeness is Likeness.SAME:
             recorded, uncertain = uncertain.recorded, None
-            replay.reusable.remove(recorded)
+            history.reusable.remove(recorded)
             await record_reused(attempt, branch, call.position, recorded)
             if recorded.completed is not None:
                 return _replayed(call, recorded.completed)
         elif uncertain is None:
             attempt.matcher.note_divergence(call.position)
     may_repeat = (
-        replay.reusable.by_id
-        or replay.undone.by_id
-        or ((replay.recorded or replay.retry_event) and attempt.matcher.lent)
+        history.reusable.by_id
+        or history.undone.by_id
+        or ((history.recorded or history.retry_event) and attempt.matcher.lent)
     )
     if may_repeat and recorded is None and uncertain is None and attempt.matcher.find_undone(call) is None:
         uncertain = await find_doubt(attempt, branch, call)
-    if recorded is not None or replay.undone.by_id or replay.displaced or definition.title is not None:
+    if recorded is not None or history.undone.by_id or history.displaced or definition.title is not None:
         call.label(recorded)
     if recorded is not None or uncertain is not None:
         outcome = await _resume(call, recorded, uncertain)
@@ -159,7 +159,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
             """Answer 'retry' to run it again, or {"action": "skip", "value": ...} to give its result instead."""
         )
         payload = {"reason": "interrupted", "step": call.name, "key": position}
-    asked = attempt.replay.recorded.get(position)
+    asked = attempt.history.recorded.get(position)
     if uncertain is None and asked is not None and asked.is_attention:
         begun = asked.begun  # the step is from an earlier attempt, so its position has only the request
     is_opened = begun is not None and begun.type == "request.opened"

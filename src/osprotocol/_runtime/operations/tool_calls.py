@@ -41,7 +41,7 @@ class MarkerStorage:
 
     def load(self) -> dict[str, Any]:
         """Return the stored fields."""
-        text = self._attempt.replay.patches.get((self._position, self._marker.name))
+        text = self._attempt.history.markers.value_of(self._position, self._marker)
         if text is None:
             return {}
         if needs_loading(text):

@@ -76,7 +76,7 @@ class StepParts:
 
     def __init__(self, journal: Journal, name: str, position: str, attempt: int) -> None:
         self.journal = journal
-        self.run, self.out, self.chapter = journal.claim, journal.out, journal.replay.chapter
+        self.run, self.out, self.chapter = journal.claim, journal.out, journal.history.chapter
         self.name, self.position, self.attempt = name, position, attempt
         self.is_kept = self.run.workflow._keeps_stream
         self._lock = threading.Lock()
