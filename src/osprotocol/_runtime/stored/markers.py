@@ -149,6 +149,11 @@ def is_marker(name: str) -> bool:
     return name.startswith(_PREFIX)
 
 
+def is_tool_call(name: str) -> bool:
+    """Return whether a name is that of a `ToolCall`, even in a form that only a later release knows."""
+    return name.startswith("osprotocol call")
+
+
 def parse_marker(name: str) -> Marker | None:
     """Return the marker with a name; None for a user's patch, and for a marker that this release does not know."""
     if not is_marker(name):

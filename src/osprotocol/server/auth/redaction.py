@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from pydantic import BaseModel
 
-from osprotocol._runtime.stored.markers import ToolCall, parse_marker
+from osprotocol._runtime.stored.markers import is_tool_call
 from osprotocol._values.large import text_of
 from osprotocol._values.redaction import MASK, hide, redact, redact_json, redact_text, with_marks
 from osprotocol.engine import Update
@@ -100,8 +100,9 @@ def _mask_untyped_values(event: Event, data: dict[str, Any]) -> dict[str, Any]:
         return _mask_request_values(data)
     if event.type == "step.failed":  # the parts of an exception
         return data | {name: MASK for name in ("args", "attributes", "fields", "own") if data.get(name)}
-    is_tool_call = event.type == "patch.taken" and isinstance(parse_marker(event.name or ""), ToolCall)
-    return dict.fromkeys(data, MASK) if is_tool_call else data
+    if event.type == "patch.taken" and is_tool_call(event.name or ""):
+        return dict.fromkeys(data, MASK)
+    return data
 
 
 def redact_result(data: bytes, workflow: str) -> bytes:
