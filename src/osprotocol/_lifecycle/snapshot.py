@@ -18,6 +18,7 @@ from osprotocol._lifecycle.transition import timeout_at, timeout_left
 from osprotocol._values.annex import annex_of, has_annex
 from osprotocol._values.json import decode, reads_stored
 from osprotocol.errors import CorruptDatabaseError
+from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol.failures import Reason, reason_of
 from osprotocol.protocol.large import preview
 from osprotocol.protocol.request import Delegation, Request
@@ -149,7 +150,7 @@ def retrying_of(state: RunState) -> Retrying | None:
     return Retrying(
         step=failed.step,
         failures=failed.data["attempt"],
-        error=ErrorInfo(**{**error, "message": error["message"].replace(f" (run {state.id})", "")}),
+        error=ErrorInfo(**{**error, "message": without_run_suffix(error["message"], state.id)}),
         since=to_datetime(since),
         next_at=to_datetime(failed.until + state.paused_us),
     )

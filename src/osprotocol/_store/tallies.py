@@ -5,7 +5,6 @@ They are one setting, with an entry for each kind and subject. It has names and 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
@@ -16,6 +15,7 @@ from osprotocol._store.directory import Query
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or, encode
+from osprotocol.errors._wording import step_error_type
 from osprotocol.protocol.run import RunStatus
 
 Counted = Literal["failed", "expired", "timed-out", "cleanup", "callback", "refused", "skipped"]
@@ -23,7 +23,6 @@ SETTING: Final = "tallies"
 QUIET_US: Final = 3_600 * US_PER_S
 """A tally ends once it has not grown for this long."""
 KIND_BY_CANCELLER: Final[dict[str | None, Counted]] = {"expiry": "expired", "timeout": "timed-out"}
-_STEP_ERROR: Final = re.compile(r"step '[^']*' failed[^:]*: (\w+): ")
 
 
 class Tally(NamedTuple):
@@ -75,5 +74,5 @@ def count_deleted(transaction: Transaction, runs: Iterable[RunState]) -> None:
 
 def _error_type(run: RunState) -> str:
     reason = reason_in(run.id, run.workflow, run.error)
-    of_step = _STEP_ERROR.match(reason.message) if reason.type == "StepFailedError" else None
-    return of_step[1] if of_step else reason.type
+    of_step = step_error_type(reason.message) if reason.type == "StepFailedError" else None
+    return of_step or reason.type

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, TypeAlias
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._values.redaction import redact_text
+from osprotocol.errors._wording import without_run_suffix
 
 _LOGGED_INDIVIDUALLY = 3
 _GRACE_S = 0.1
@@ -113,7 +114,7 @@ class Alerts:
 
     def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
         level = logging.INFO if run_id in self._awaited else logging.ERROR
-        why = _one_line(f"{error_type}: {message}".replace(f" (run {run_id})", ""))
+        why = _one_line(without_run_suffix(f"{error_type}: {message}", run_id))
         kind = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
         is_new = kind not in self._stack_logged_at or monotonic_s() - self._stack_logged_at[kind] > _STACK_EVERY_S
         if is_new:
@@ -135,7 +136,7 @@ class Alerts:
 
     def unfinished_cleanup(self, run_id: str, workflow: str, problem: str) -> None:
         """Log that a run ended `cancelled` without all of its cleanup."""
-        why = _one_line(problem.replace(f" (run {run_id})", ""))
+        why = _one_line(without_run_suffix(problem, run_id))
         self._log_or_count(
             ("cleanup", workflow),
             logging.ERROR,
@@ -160,7 +161,7 @@ class Alerts:
         """Log each failure of a step or an attempt that will be retried; at INFO if the code asked for that."""
         if not self.is_silent:
             what = f"attempt {number}" if step is None else f"try {number} of step {step!r}"
-            why = _one_line(f"{error['type']}: {error['message']}".replace(f" (run {run_id})", ""))
+            why = _one_line(without_run_suffix(f"{error['type']}: {error['message']}", run_id))
             _alert(
                 logging.INFO if error["type"] == "RetryLater" else logging.WARNING,
                 {"run_id": run_id, "workflow": workflow, "step": step, "error_type": error["type"]},

@@ -24,6 +24,8 @@ _VALUE_CHARACTERS: Final = 60
 _CONTEXT_CHARACTERS: Final = 15
 
 Path = tuple[str | int, ...]
+_NOT_SET = "(not set)"
+_NONE = "(none)"
 
 
 class FieldChange(NamedTuple):
@@ -67,7 +69,7 @@ def conversions_between(approved: Any, read: Any, schema: Mapping[str, Any]) -> 
         for parse in (Decimal, datetime.fromisoformat):
             with suppress(ArithmeticError, ValueError):
                 return parse(change.old) == parse(change.new)
-        return change.old == PENDING or (change.old, change.new) == ("(not set)", "(none)")
+        return change.old == PENDING or (change.old, change.new) == (_NOT_SET, _NONE)
 
     changes = changes_between(_normalized(approved, schema, ()), _normalized(read, schema, ()), schema)
     return [change for change in changes if not is_expected(change)]
@@ -121,7 +123,7 @@ def _name(path: Path) -> str:
 def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) -> str:
     """Return a part of a redacted value as text."""
     if path is None:
-        return "(not set)"
+        return _NOT_SET
     holder = None
     for part in path:
         if not isinstance(value, dict | list) or (isinstance(value, dict) and part not in value):
@@ -132,7 +134,7 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
         return money
     value = described(value)
     if value is None or isinstance(value, bool):
-        return "(none)" if value is None else "Yes" if value else "No"
+        return _NONE if value is None else "Yes" if value else "No"
     if number := number_text(name, value, None):
         return number
     if isinstance(value, str) and any(DECIMAL in one for one in schemas_at(schema or {}, path)):

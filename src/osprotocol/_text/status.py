@@ -18,14 +18,13 @@ from osprotocol._lifecycle.notices import (
 )
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.format import NEARLY, count, listed, rough
+from osprotocol.errors._wording import failed_child_workflows, without_run_suffix
 from osprotocol.protocol.request import Request, Response
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import Retrying, RunSnapshot, Waiting
 
 NEEDS_DEVELOPER: Final = "a developer must look at it"
 HIDDEN_FAILURE: Final = "a child run of another workflow did not complete"
-_CHILD_FAILURE: Final = re.compile(r"child run \S+ of workflow '([^']+)' ")
-"""The start of the message of `ChildFailedError`, which continues with the child's error."""
 _WRAPPER_ERRORS: Final = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
 _ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed", "cancelled": "was cancelled"}
 
@@ -91,7 +90,7 @@ def awaited(wait: Waiting) -> str:
 
 def error_text(run: RunSnapshot) -> str:
     """Return why a run failed, without its id; empty if it did not fail."""
-    return "" if run.error is None else error_line(run.error.type, run.error.message.replace(f" (run {run.id})", ""))
+    return "" if run.error is None else error_line(run.error.type, without_run_suffix(run.error.message, run.id))
 
 
 def failed_try(retrying: Retrying) -> str:
@@ -228,6 +227,12 @@ def is_pause(stuck: str | None) -> bool:
     return re.match(r"(queue|workflow) '[^']+' is paused;", stuck or "") is not None
 
 
+def split_stuck(stuck: str) -> tuple[str, str]:
+    """Return the cause and the remedy in the text that says why a run is stuck."""
+    cause, _, remedy = stuck.partition(";")
+    return cause, remedy.removeprefix(" ")
+
+
 def without_hidden_child(text: str, sees: Callable[[str], bool]) -> str:
     """Return a text, or a replacement if it quotes the error of a child run whose workflow is hidden."""
-    return text if all(map(sees, _CHILD_FAILURE.findall(text))) else HIDDEN_FAILURE
+    return text if all(map(sees, failed_child_workflows(text))) else HIDDEN_FAILURE

@@ -16,6 +16,11 @@ NOT_A_NUMBER = "is not a JSON number"
 TOO_DEEP = f"is nested deeper than JSON_DEPTH = {limits.JSON_DEPTH}"
 
 
+def is_beyond_json(message: str) -> bool:
+    """Whether a problem is one for which the same value would also be rejected as JSON text."""
+    return message.endswith((NOT_A_NUMBER, TOO_DEEP))
+
+
 def problems_of(error: ValidationError) -> Problems:
     """Pydantic's complaints as (path, message) pairs."""
     return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False, include_context=False))

@@ -9,7 +9,7 @@ from osprotocol._lifecycle.schema import problems_of
 from osprotocol._runtime.adapters import NextCall, current_host
 from osprotocol.agents._hosted import workflow_context
 from osprotocol.agents._verdicts import History, Verdict
-from osprotocol.agents.consent import _EXPIRED, _REJECTED, Decision, _apply, ask
+from osprotocol.agents.consent import Decision, _apply, _rejection_notice, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 
 ALLOW_ALL: Policy = {"*": Allow()}
@@ -67,8 +67,8 @@ async def outcome_of(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Dec
     if not verdict.is_from_release:
         if decision.allowed and decision.arguments != verdict.arguments:
             notice = edit_notice(decision.by, decision.arguments)
-        elif not decision.allowed and decision.by and not notice.endswith((_EXPIRED, _REJECTED)):
-            notice = f"{', '.join(decision.by)} {_REJECTED} It was not executed. Reason: {notice}"
+        elif not decision.allowed:
+            notice = _rejection_notice(decision)
     return Outcome(decision.allowed, decision.arguments, notice, decision.by, isinstance(verdict.rule, Ask))
 
 

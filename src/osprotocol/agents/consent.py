@@ -148,6 +148,14 @@ def _reason(approval: Approval) -> str:
     return approval.reason or f"{approval.approved_by} {_REJECTED}"
 
 
+def _rejection_notice(decision: Decision) -> str:
+    """Tell a model about a call that is not allowed. A person's own words do not say that, so they get a preface."""
+    is_by_person = decision.by and not decision.reason.endswith((_EXPIRED, _REJECTED))
+    if not is_by_person:
+        return decision.reason
+    return f"{', '.join(decision.by)} {_REJECTED} It was not executed. Reason: {decision.reason}"
+
+
 def _schema_of(payload: dict[str, Any], edit: Mapping[str, Any] | None) -> dict[str, Any]:
     """What approvers may change: the arguments if they have a schema, and whether all further calls are allowed."""
     fields: dict[str, Any] = {name: {"const": value} for name, value in payload.items()}

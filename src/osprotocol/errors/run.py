@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from osprotocol.errors import _prices
+from osprotocol.errors import _prices, _wording
 from osprotocol.errors.root import OSProtocolError
 
 
@@ -125,7 +125,7 @@ class RunFailedError(RunError):
 
     def __str__(self) -> str:
         tries = f" after {self.attempts} attempts" if self.attempts > 1 else ""
-        message = self.message.replace(f" (run {self.run_id})", "")  # steps name it as well
+        message = _wording.without_run_suffix(self.message, self.run_id)  # steps name it as well
         return f"run {self.run_id} failed{tries}: {self.error_type}: {message}"
 
 
@@ -168,15 +168,15 @@ class StepFailedError(RunError):
         self.step, self.error_type, self.message, self.attempts, self.key = step, error_type, message, attempts, key
 
     def __str__(self) -> str:
-        tries = f" after {self.attempts} attempts" if self.attempts > 1 else ""
-        return f"step {self.step!r} failed{tries}: {self.error_type}: {self.message} (run {self.run_id})"
+        failure = _wording.step_failure(self.step, self.attempts, self.error_type, self.message)
+        return failure + _wording.RUN_SUFFIX.format(run_id=self.run_id)
 
 
 class StepTimedOutError(RunError, TimeoutError):
     """An attempt of a step ran longer than the step's timeout."""
 
     code = "step-timed-out"
-    _text = "step {step!r} ran longer than {timeout_ms} ms (run {run_id})"
+    _text = "step {step!r} ran longer than {timeout_ms} ms" + _wording.RUN_SUFFIX
 
     def __init__(self, run_id: str, step: str, timeout_ms: int) -> None:
         super().__init__(run_id, step, timeout_ms)
@@ -188,7 +188,7 @@ class StepCrashedError(RunError):
     """The process of a step with ``process=True`` died during an attempt, for example of a segmentation fault."""
 
     code = "step-crashed"
-    _text = "the process of step {step!r} {reason} (run {run_id})"
+    _text = "the process of step {step!r} {reason}" + _wording.RUN_SUFFIX
 
     def __init__(self, run_id: str, step: str, reason: str) -> None:
         super().__init__(run_id, step, reason)
@@ -214,7 +214,7 @@ class ChildFailedError(RunError):
     def __str__(self) -> str:
         why = f": {self.error_type}: {self.message}" if self.error_type else ""
         ended = "was cancelled" if self.status == "cancelled" else self.status
-        return f"child run {self.run_id} of workflow {self.workflow!r} {ended}{why}"
+        return _wording.child_failure(self.run_id, self.workflow, f"{ended}{why}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,7 +243,8 @@ class PartialFailureError(RunError):
     def __str__(self) -> str:
         named = [f"[{one.index}] {one.item}: {one.error}" for one in self.failures[:3]]
         more = [f"and {len(self.failures) - 3} more"] if len(self.failures) > 3 else []
-        return f"{len(self.failures)} of {self.total} items failed (run {self.run_id}): {'; '.join((*named, *more))}"
+        run = _wording.RUN_SUFFIX.format(run_id=self.run_id)
+        return f"{len(self.failures)} of {self.total} items failed{run}: {'; '.join((*named, *more))}"
 
 
 class InputExpiredError(RunError):

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from osprotocol._foundation import limits
 from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact_text
+from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol._varying import split_varying
 from osprotocol.protocol._wire import Instant, Wire
 
@@ -45,7 +46,7 @@ class Reason(NamedTuple):
 
 def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
     """Why a run failed. Its id is made of the workflow, the type and the message without the odd parts."""
-    text = redact_text(message.replace(f" (run {run_id})", ""), fully=True)[:_READ_CHARACTERS]
+    text = redact_text(without_run_suffix(message, run_id), fully=True)[:_READ_CHARACTERS]
     parts = split_varying(" ".join(text.split()), type)
     left = limits.ERROR_CHARACTERS
     for place in range(0, len(parts), 2):

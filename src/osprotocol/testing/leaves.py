@@ -65,6 +65,11 @@ def _order(value: Any, above: tuple[int, ...]) -> list[tuple[str, str]]:
     return sorted(leaves.items())
 
 
+def outline_of(leaves: Leaves) -> Leaves:
+    """The root of a value, and the types and sizes of its containers, without their atoms."""
+    return {path: text for path, text in leaves.items() if not path or text.startswith("a ")}
+
+
 def first_difference(one: Leaves, other: Leaves) -> str | None:
     """The first path at which two values differ; None if they are the same."""
     return next((path for path in (*one, *other) if one.get(path) != other.get(path)), None)

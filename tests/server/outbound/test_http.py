@@ -77,6 +77,7 @@ def test_which_addresses_are_called(address: str, public: bool, private: bool) -
         (200, "", SendResult()),
         (204, "", SendResult()),
         (400, "", SendResult("answered 400")),
+        (404, "", SendResult("answered 404")),
         (410, "", SendResult("answered 410", is_gone=True)),
         (503, "Retry-After: 120\r\n", SendResult("answered 503", wait_us=120_000_000)),
         (503, "Retry-After: 99999999\r\n", SendResult("answered 503", wait_us=86_400_000_000)),

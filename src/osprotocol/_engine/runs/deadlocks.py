@@ -17,6 +17,7 @@ from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.json import decode
 
 _MAX_NAMED = 5
+DEADLOCK_REMEDY = "cancel one of them, or raise the limit"
 _NAMED_RUNS = re.compile(r"\Adeadlock on .*: runs (.+?)(?: and \d+ more)? hold places", re.DOTALL)
 WITHOUT_NAMES = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
 """Replaces the text of `describe_cycle` for a person who may not see all the runs."""
@@ -86,14 +87,16 @@ def all_cycles(reader: Reader) -> list[tuple[Holder, ...]]:
 
 def describe_cycle(cycle: tuple[Holder, ...]) -> str:
     """Return a description of the deadlock and, after a semicolon, the remedy."""
+    return f"{explain_cycle(cycle)}; {DEADLOCK_REMEDY}"
+
+
+def explain_cycle(cycle: tuple[Holder, ...]) -> str:
+    """Return which runs wait for each other, and on which limits."""
     names = list(dict.fromkeys(repr(holder.limit) for holder in cycle))
     limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_MAX_NAMED])}"
     runs = ", ".join(holder.run_id for holder in cycle[:_MAX_NAMED])
     more = f" and {len(cycle) - _MAX_NAMED} more" if len(cycle) > _MAX_NAMED else ""
-    return (
-        f"deadlock on {limits}: runs {runs}{more} hold places that each other's child runs wait for; "
-        f"cancel one of them, or raise the limit"
-    )
+    return f"deadlock on {limits}: runs {runs}{more} hold places that each other's child runs wait for"
 
 
 def runs_named_in(text: str) -> list[str]:

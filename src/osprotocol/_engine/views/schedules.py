@@ -56,6 +56,12 @@ def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
     )._with_annex_of(schedule.input)
 
 
+def split_schedule_problem(problem: str) -> tuple[str, str]:
+    """Return the state in the `problem` of a schedule, such as ``is overdue``, and its cause."""
+    state, _, cause = problem.partition(": ")
+    return state, cause
+
+
 def _problem(reader: Reader, schedule: Schedule, error: str | None, *, is_overdue: bool) -> str | None:
     if not is_overdue:
         return None if error is None else f"cannot start its runs: {error}"

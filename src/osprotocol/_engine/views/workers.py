@@ -73,6 +73,12 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
     )
 
 
+def split_worker_problem(problem: str) -> tuple[str, str]:
+    """Return the cause in the `problem` of a worker, and the remedy, which is its last sentence."""
+    cause, _, remedy = problem.rpartition(". ")
+    return cause, remedy
+
+
 def _problem(blocked_s: int | None, abandoned: int) -> str | None:
     if blocked_s is not None:
         return (

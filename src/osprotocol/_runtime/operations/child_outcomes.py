@@ -16,7 +16,7 @@ from osprotocol._values.large import with_last_field
 from osprotocol.protocol.run import RunStatus
 
 WITHDRAWN = "another operation finished first"
-"""The cancel reason of a child run that lost a `ctx.first`."""
+"""The cancel reason of a child run that lost a `ctx.first`. It is stored, and only `_was_withdrawn` reads it."""
 _INLINE_RUNS = 200
 """More runs than this are read off the event loop."""
 
@@ -68,9 +68,13 @@ def lost_outcome(run_id: str) -> str:
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
     """Return the JSON of a child run's outcome, as its parent's journal records it."""
     facts = {"runId": state.id, "status": state.status.value}
-    if state.cancel_reason == WITHDRAWN:
+    if _was_withdrawn(state):
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
     elif state.status is RunStatus.CANCELLED:
         facts["reason"] = state.cancel_reason or "no reason given"
     head = encode(facts)
     return with_last_field(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")
+
+
+def _was_withdrawn(child: RunState) -> bool:
+    return child.cancel_reason == WITHDRAWN

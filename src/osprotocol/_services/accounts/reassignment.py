@@ -16,6 +16,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.problems import find_problem
 from osprotocol.engine import acting
 from osprotocol.errors import InvalidOptionError, InvalidValueError, RequestError, UserNotFoundError
+from osprotocol.errors._wording import without_request_prefix
 from osprotocol.protocol.http import Reassignment
 
 _SHOWN_CHARACTERS = 40  # of an unknown name, in an error
@@ -98,5 +99,5 @@ def _reassign(
     has_slot = isinstance(roster.slot(request, workflow, command.to), VoterSlot)
     is_needless = has_slot and not roster.shortage(request, workflow)
     text = problem.problem if isinstance(problem, InvalidOptionError) else str(problem)
-    text = text.removeprefix(f"request {request.id}: ")
+    text = without_request_prefix(text, request.id)
     return result.model_copy(update={"outcome": "not-needed" if is_needless else "refused", "problem": text})

@@ -13,7 +13,9 @@ from typing import Final, TypeVar, get_args
 from urllib.parse import quote
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
-from osprotocol._engine.runs.deadlocks import describe_cycle
+from osprotocol._engine.runs.deadlocks import DEADLOCK_REMEDY, explain_cycle
+from osprotocol._engine.views.schedules import split_schedule_problem
+from osprotocol._engine.views.workers import split_worker_problem
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._services.incidents.incident import LASTING, Incident, Kind, Severity
 from osprotocol._services.incidents.silences import Silence
@@ -21,7 +23,7 @@ from osprotocol._services.incidents.survey import Survey
 from osprotocol._services.notifications.recipients import PUSH
 from osprotocol._store.tallies import Counted, Tally, merged
 from osprotocol._text.format import count, duration, listed
-from osprotocol._text.status import failed_try, next_try, with_reason, without_hidden_child
+from osprotocol._text.status import failed_try, next_try, split_stuck, with_reason, without_hidden_child
 from osprotocol.errors import _prices
 from osprotocol.protocol._queues import QueueHealth, pauses_in
 
@@ -127,9 +129,12 @@ def _ready_runs(lane: QueueHealth, survey: Survey) -> int:
 
 
 def _without_worker(survey: Survey) -> Iterator[Incident]:
-    def subject_of(lane: QueueHealth) -> str:
+    def is_about_queue(lane: QueueHealth) -> bool:
         is_empty = survey.workers is not None and lane.queue not in survey.served_queues
-        return f"queue {lane.queue}" if lane.is_queue_unserved or is_empty else f"workflow {lane.workflow}"
+        return lane.is_queue_unserved or is_empty
+
+    def subject_of(lane: QueueHealth) -> str:
+        return f"queue {lane.queue}" if is_about_queue(lane) else f"workflow {lane.workflow}"
 
     waiting = (one for one in survey.queues if not one.pauses and (one.unserved or one.ready))
     for subject, lanes in _grouped((one for one in waiting if _lacks_worker(one, survey)), subject_of).items():
@@ -137,13 +142,15 @@ def _without_worker(survey: Survey) -> Iterator[Incident]:
         runs = sum(max(one.unserved, _ready_runs(one, survey)) for one in lanes)
         if not runs:
             continue  # only ticks, which their schedules report
-        is_due, verb = any(one.ready for one in lanes), "serves" if subject.startswith("queue ") else "has"
+        is_due = any(lane.ready for lane in lanes)
+        is_queue = is_about_queue(lanes[0])
+        verb = "serves" if is_queue else "has"
         yield Incident(
             "no-worker", subject, runs, _before(survey, max(one.oldest_wait_ms for one in lanes)) if is_due else None,
             "critical" if is_due else "info",  # workers may scale to zero while runs sleep
             f"No running worker {verb} {subject}, so {count(runs, 'run')} cannot continue",
             f"start one with 'osp worker TARGET{'' if queue == DEFAULT_QUEUE else f' --queue {queue}'}'",
-            _waiting_runs(*names), f"this affects {listed(names, _NAMED)}" if verb == "serves" else "", names,
+            _waiting_runs(*names), f"this affects {listed(names, _NAMED)}" if is_queue else "", names,
             fails_doctor=any(one.has_backlog and one.oldest_wait_ms > _TOO_LONG_MS for one in lanes),
         )  # fmt: skip
 
@@ -151,21 +158,21 @@ def _without_worker(survey: Survey) -> Iterator[Incident]:
 def _blocked(survey: Survey) -> Iterator[Incident]:
     for one in survey.workers or ():
         if one.problem is not None:
-            problem, _, remedy = one.problem.rpartition(". ")
+            problem, remedy = split_worker_problem(one.problem)
             yield Incident(
                 "worker", one.id, 1, one.blocked_since, "critical", f"Worker {one.name} is blocked", remedy.lower(),
                 "settings#workers", f"{one.id} {problem}", (*one.workflows, *one.child_workflows), fails_doctor=True,
             )  # fmt: skip
     for limit, cycles in _grouped(survey.deadlocks, lambda cycle: min(one.limit for one in cycle)).items():
-        detail, _, remedy = describe_cycle(cycles[0]).rpartition("; ")
+        detail = explain_cycle(cycles[0])
         yield Incident(
             "deadlock", limit, sum(map(len, cycles)), None, "critical",
-            f"Runs are waiting for each other's places in {count(len(cycles), 'deadlock')}", remedy,
+            f"Runs are waiting for each other's places in {count(len(cycles), 'deadlock')}", DEADLOCK_REMEDY,
             f"runs/{cycles[0][0].run_id}", detail, tuple({one.workflow for cycle in cycles for one in cycle}),
         )  # fmt: skip
     if survey.jams:
         (first, reason), names = survey.jams[0], tuple(sorted({run.workflow for run, _ in survey.jams}))
-        detail, _, remedy = reason.partition("; ")
+        detail, remedy = split_stuck(reason)
         yield Incident(
             "jammed", "workers", len(survey.jams), None, "critical", f"Runs of {listed(names)} block each other",
             remedy, f"runs/{first.id}", detail, names,
@@ -269,7 +276,11 @@ def _paused(survey: Survey) -> Iterator[Incident]:
 def _of_schedules(survey: Survey) -> Iterator[Incident]:
     for one in survey.schedules:
         if one.warning is not None:
-            state, _, detail = (one.problem or f"keeps skipping its runs: it {one.warning}").partition(": ")
+            if one.problem:
+                state, detail = split_schedule_problem(one.problem)
+            else:
+                state = "keeps skipping its runs"
+                detail = f"it {one.warning}"
             yield Incident(
                 "schedule", one.name, max(1, one.skipped_in_a_row), one.overdue_since, "warning",
                 f"Schedule {one.name} {state}", f"see 'osp schedule show {one.name}'", f"schedules/{quote(one.name)}",

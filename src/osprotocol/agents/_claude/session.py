@@ -42,6 +42,7 @@ from osprotocol.errors import InvalidOptionError
 
 _RESULT = frozenset(one.name for one in fields(ResultMessage))
 CONTINUE = "Continue from where you left off."
+"""Our own prompt. Journals and the files of sessions have it, so it may not change."""
 
 
 @dataclass
@@ -129,6 +130,10 @@ class Turn:
             return await _Session(self, step, name, changes, record.fields["shares_key"]).run(is_repeated)
 
 
+def _is_users_prompt(entry: Any) -> bool:
+    return is_prompt(entry) and entry["message"]["content"] != CONTINUE
+
+
 def _is_from_release(step: AgentStep) -> bool:
     """Whether a release up to 0.3.0 has begun a step. It gave the step's key to all calls, and recorded none."""
     return any(earlier.format < SAFE_RECOVERY for earlier in this_run().earlier_tries(step))
@@ -182,7 +187,7 @@ class _Session:
             await transcript.save(may_replace=self._continues)
         kept = transcript.added.get("", [])
         if given.fork_session and not self._past:  # its file begins with the earlier turns
-            prompts = [at for at, one in enumerate(kept) if is_prompt(one) and one["message"]["content"] != CONTINUE]
+            prompts = [at for at, one in enumerate(kept) if _is_users_prompt(one)]
             kept = kept[max(prompts, default=0) :]
         self._sender.repeat(kept, transcript.calls)
         self._turns.recover(kept)

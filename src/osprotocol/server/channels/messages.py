@@ -28,6 +28,7 @@ from osprotocol.protocol.request import Request
 
 _MAX_SUBJECT_CHARACTERS: Final = 100
 _MAX_PROMPT_CHARACTERS: Final = 2_000
+_CHANGED: Final = "\n\nChanged: "
 _MAX_CHANGE_CHARACTERS: Final = 900
 _SOON: Final = timedelta(days=6)
 _PAGE: Final = Markup(
@@ -310,7 +311,12 @@ def prompt_of(request: RequestState | Request) -> str:
     """Return the prompt, truncated if necessary, and what approvers have changed since."""
     text, changed = clean(request.prompt), _change_summary(request)
     text = text if len(text) <= _MAX_PROMPT_CHARACTERS else text[:_MAX_PROMPT_CHARACTERS] + "…"
-    return f"{text}\n\nChanged: {changed[:_MAX_CHANGE_CHARACTERS]}" if changed else text
+    return f"{text}{_CHANGED}{changed[:_MAX_CHANGE_CHARACTERS]}" if changed else text
+
+
+def split_prompt(text: str) -> tuple[str, str, str]:
+    """Return the prompt, the heading and the changes of a `prompt_of`. A text without changes comes last."""
+    return text.rpartition(_CHANGED)
 
 
 def _change_summary(request: RequestState | Request) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from osprotocol.server.channels.messages import Listing, NotificationMessage
+from osprotocol.server.channels.messages import Listing, NotificationMessage, split_prompt
 
 _MIN_CHARACTERS: Final = 200
 """Of a paragraph. With less room, the notes are left out in its favor."""
@@ -45,7 +45,7 @@ def _with_paragraphs_cut(message: NotificationMessage, characters: int) -> Notif
 def _paragraph_cut(paragraph: str | Listing, characters: int) -> str | Listing:
     """A list loses whole items, so that none of its links is cut. What approvers changed outlasts the prompt."""
     if isinstance(paragraph, str):
-        prompt, mark, changed = paragraph.rpartition("\n\nChanged: ")
+        prompt, mark, changed = split_prompt(paragraph)
         return f"{cut(prompt, characters)}{mark}{cut(changed, characters)}"
     while paragraph.lines and len(str(paragraph)) > characters:
         paragraph = paragraph._replace(lines=paragraph.lines[:-1], more=paragraph.more + 1)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from osprotocol._client.bulk import ACTION_BY_NAME, ActionName
 from osprotocol.errors import AlreadyRetriedError
+from osprotocol.errors._wording import without_run_prefix
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
@@ -52,4 +53,4 @@ def rejection_text(code: str | None, message: str, run_id: str) -> str:
     """Return why an action was rejected, worded for a page that already names the run and its successor."""
     if code == AlreadyRetriedError.code:
         return "another person already retried it"
-    return message.removeprefix(f"run {run_id}: ")
+    return without_run_prefix(message, run_id)

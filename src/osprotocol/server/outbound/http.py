@@ -25,6 +25,7 @@ _CONNECT_TIMEOUT_S: Final = 5.0
 """For each address that a host name resolves to."""
 _MAX_BODY_BYTES: Final = 65_536
 """Of a response body; a longer one closes the connection."""
+_NOT_FOUND: Final = 404
 _GONE: Final = 410
 _LOOKUP_TIMEOUT_S: Final = 3.0
 """Behind a proxy, where the name server may not answer for public names at all."""
@@ -54,9 +55,11 @@ class Poster:
         private: whether private and loopback addresses may be called. Link-local ones never may: clouds serve
             credentials there.
         proxy: the one that the operator has named.
+        is_404_final: whether an endpoint that answers 404 is gone, like one that answers 410.
     """
 
-    def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None) -> None:
+    def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None, is_404_final: bool = False) -> None:
+        self._is_404_final = is_404_final
         self._private, self._proxy = private, proxy
         new_pool = partial(
             httpcore2.AsyncConnectionPool,
@@ -96,7 +99,7 @@ class Poster:
             answered = {name.decode("latin-1"): value.decode("latin-1") for name, value in response.headers}
             # In a tunnel, the answer is the endpoint's own. Else it may be the proxy's.
             source = via if parsed.scheme == "http" else ""
-            return _result_of(response.status, retry_after_us(answered, SystemClock().now()) or 0, source)
+            return self._result_of(response.status, retry_after_us(answered, SystemClock().now()) or 0, source)
         except (TimeoutError, httpcore2.TimeoutException):
             return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s{via}")
         except ForbiddenAddressError as error:
@@ -106,11 +109,24 @@ class Poster:
         except _FAILURES as error:
             return SendResult(f"no answer{via} ({str(error) or type(error).__name__})")
 
+    def _result_of(self, status: int, wait_us: int, via: str) -> SendResult:
+        if 200 <= status < 300:
+            return SendResult()
+        is_not_found = status == _NOT_FOUND and not via  # a proxy's 404 says nothing about the endpoint
+        is_gone = status == _GONE or (is_not_found and self._is_404_final)
+        note = "; redirects are not followed" if 300 <= status < 400 else ""
+        return SendResult(f"answered {status}{via}{note}", is_gone=is_gone, wait_us=wait_us)
+
     async def close(self) -> None:
         """Close all connections."""
         await self._pool.aclose()
         if self._proxy_pool is not None:
             await self._proxy_pool.aclose()
+
+
+def without_advice(result: SendResult) -> SendResult:
+    """Return the result of a post without the advice in its problem, which is meant for webhooks."""
+    return result if result.problem is None else result._replace(problem=result.problem.partition(";")[0])
 
 
 def _core_proxy(proxy: OutgoingProxy) -> httpcore2.Proxy:
@@ -179,13 +195,6 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
 
     async def sleep(self, seconds: float) -> None:
         await self._inner.sleep(seconds)
-
-
-def _result_of(status: int, wait_us: int, via: str) -> SendResult:
-    if 200 <= status < 300:
-        return SendResult()
-    note = "; redirects are not followed" if 300 <= status < 400 else ""
-    return SendResult(f"answered {status}{via}{note}", is_gone=status == _GONE, wait_us=wait_us)
 
 
 def may_call(address: str, *, private: bool) -> bool:

@@ -24,7 +24,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.outbound.http import Poster
+from osprotocol.server.outbound.http import Poster, without_advice
 from osprotocol.server.outbound.proxy import OutgoingProxy
 
 _MAX_TEXT_CHARACTERS: Final = 500
@@ -36,7 +36,6 @@ _TTL_S: Final = 24 * 3_600
 _SIGNATURE_LIFETIME_S: Final = 12 * 3_600
 _CURVE_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 """The order of the curve P-256; a private key is a number below it."""
-_NOT_FOUND: Final = "answered 404"
 
 
 def public_key(secret: str) -> str:
@@ -95,13 +94,12 @@ async def push(
     }
     salt = Ids().bits(8 * _SALT_BYTES).to_bytes(_SALT_BYTES, "big")
     sealed = seal(body, device.key, device.auth, ec.generate_private_key(ec.SECP256R1()), salt)
-    poster = Poster(private=private, proxy=proxy)
+    poster = Poster(private=private, proxy=proxy, is_404_final=True)
     try:
         result = await poster.post(device.endpoint, headers, sealed)
     finally:
         await poster.close()
-    problem = None if result.problem is None else result.problem.partition(";")[0]  # the rest is advice for webhooks
-    return result._replace(problem=problem, is_gone=result.is_gone or problem == _NOT_FOUND)
+    return without_advice(result)
 
 
 def seal(text: bytes, key: str, auth: str, ours: ec.EllipticCurvePrivateKey, salt: bytes) -> bytes:

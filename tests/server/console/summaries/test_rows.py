@@ -7,8 +7,9 @@ from datetime import timedelta
 import pytest
 
 from osprotocol.errors import StepFailedError
+from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
-from osprotocol.server.console.summaries.rows import RowDetail, cause_in, row_detail_of
+from osprotocol.server.console.summaries.rows import RowDetail, row_detail_of
 from tests.server.console.summaries.test_headline import run, waits
 from tests.server.console.timelines.test_timeline import START
 

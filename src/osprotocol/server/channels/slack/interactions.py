@@ -14,6 +14,7 @@ from osprotocol._text.status import receipt
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import decode
 from osprotocol.errors import OSProtocolError
+from osprotocol.errors._wording import without_request_prefix
 from osprotocol.protocol.http import VoteBody
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal
@@ -129,7 +130,7 @@ class InteractionHandler:
             await self._send_ephemeral(click, error.message)
             return
         except OSProtocolError as error:
-            problem = f"Your answer was not recorded: {str(error).removeprefix(f'request {click.version.request}: ')}."
+            problem = f"Your answer was not recorded: {without_request_prefix(str(error), click.version.request)}."
         except CallError as error:
             problem = f"Your answer was not recorded, because {error.problem}. Try again."
         except Exception as error:  # noqa: BLE001 - a bug must not end the connection

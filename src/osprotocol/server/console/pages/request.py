@@ -20,6 +20,7 @@ from osprotocol.errors import (
     UsageError,
     VoteConflictError,
 )
+from osprotocol.errors._wording import without_request_prefix
 from osprotocol.protocol.request import Request
 from osprotocol.server.auth import answer_links
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -150,7 +151,7 @@ def _in_words(error: OSProtocolError, now: Request, who: Principal) -> str:
         case RequestClosedError():
             return f"{receipt(now, who.name)}. Your answer came too late and was not recorded{error._addition}."
         case _:
-            text = str(error).removeprefix(f"request {now.id}: ")
+            text = without_request_prefix(str(error), now.id)
             return f"Your answer was not recorded: {text}."
 
 

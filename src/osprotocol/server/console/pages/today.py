@@ -13,6 +13,7 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter
+from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.failures import Failure, Failures
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -23,7 +24,6 @@ from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
 from osprotocol.server.console.summaries.overview import Overview, sentences
-from osprotocol.server.console.summaries.rows import cause_in
 from osprotocol.server.state import Here
 
 router = page_router()

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from osprotocol._text.status import error_line
+from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 from osprotocol.server.console.summaries.code_lines import CodeLine, raised_at
@@ -55,7 +56,7 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
     error = _error_in(inner, run.error) if run.error.type in _WRAPPER_ERRORS else run.error
     traceback = event_data.get("traceback") or run.error.traceback
     return Failure(
-        error=error_line(error.type, error.message.replace(f" (run {run.id})", "")),
+        error=error_line(error.type, without_run_suffix(error.message, run.id)),
         bar=bar,
         done=0
         if timeline.skipped

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._text.format import count
-from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_line, error_text, is_pause, with_reason
+from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_line, error_text, is_pause, split_stuck, with_reason
+from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
-_STEP_PREFIX = re.compile(r"""step (['"]).*?\1 failed(?: after \S+ attempts?)?: (?:TerminalError: )?""")
-"""The prefix of a failed step's error message."""
 _REQUEST_KINDS = ("approval", "input", "attention")
 
 
@@ -48,7 +46,8 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
 
 def _detail_of_unfinished(run: RunSnapshot) -> RowDetail:
     if run.stuck:
-        return RowDetail(run.stuck.partition(";")[0], is_bad=not is_pause(run.stuck))
+        cause, _ = split_stuck(run.stuck)
+        return RowDetail(cause, is_bad=not is_pause(run.stuck))
     if run.status is RunStatus.PENDING and run.start_at is not None:
         return RowDetail("starts", since=run.start_at)
     if run.retrying is not None:
@@ -60,11 +59,6 @@ def _detail_of_unfinished(run: RunSnapshot) -> RowDetail:
     first = min(paused or requests or run.waiting_on, key=lambda wait: wait.since)
     more = f" and {count(len(requests) - 1, 'other request')}" if len(requests) > 1 and not paused else ""
     return RowDetail(_wait_text(first) + more, since=first.since, needs_person=bool(requests) and not paused)
-
-
-def cause_in(text: str) -> str:
-    """Return an error line without its step prefix, for which a list has no space."""
-    return _STEP_PREFIX.sub("", text, count=1) if _STEP_PREFIX.match(text) else text
 
 
 def _wait_text(wait: Waiting) -> str:
