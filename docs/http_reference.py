@@ -145,7 +145,8 @@ def _shape(name: str, schema: dict[str, Any]) -> list[str]:
     lines += ["| Field | | |", "|---|---|---|"]
     for field, inner in fields.items():
         required = " (required)" if field in schema.get("required", ()) else ""
-        lines.append(f"| `{field}`{required} | {_type(inner)} | {_cell(_text(told.get(field, '')))} |")
+        description = told.get(field, inner.get("description", ""))
+        lines.append(f"| `{field}`{required} | {_type(inner)} | {_cell(_text(description))} |")
     return [*lines, ""]
 
 
