@@ -10,8 +10,8 @@ from osprotocol._values.annex import annex_for, contains_annex, has_annex, witho
 from osprotocol._values.large import has_head, has_large_value, placeholder_for, with_last_field
 
 SOURCE = Path(osprotocol.__file__).parent
-WITHOUT_STORED_VALUES = ("documents.py", "audit_files.py")
-"""They look for tabs in URLs and in the cells of a table."""
+WITHOUT_STORED_VALUES = ("documents.py", "_text/audit_files.py", "_text/status.py")
+"""They look for blanks in URLs, in the cells of a table and in sentences."""
 BLANK = r"""\(?b?["'](?: |\\t)+["']"""
 SPELLING = re.compile(
     "|".join(
@@ -31,7 +31,8 @@ def test_no_code_outside_the_values_tests_their_first_or_last_character() -> Non
     found = [
         f"{path.relative_to(SOURCE)}: {match[0]}"
         for path in SOURCE.rglob("*.py")
-        if not path.is_relative_to(SOURCE / "_values") and path.name not in WITHOUT_STORED_VALUES
+        if not path.is_relative_to(SOURCE / "_values")
+        and path.relative_to(SOURCE).as_posix() not in WITHOUT_STORED_VALUES
         for match in SPELLING.finditer(path.read_text(encoding="utf-8"))
     ]
     assert not found, "use a function of _values/annex.py or _values/large.py"
