@@ -144,7 +144,8 @@ async def test_a_child_that_was_started_with_a_loss_goes_on(monkeypatch: pytest.
         with monkeypatch.context() as patch:
             patch.setattr("osprotocol._runtime.operations.children.report_losses", lambda *args, **kwargs: None)
             patch.setattr(
-                "osprotocol._runtime.operations.children.child_digest", lambda workflow, data: old_child_digest(data)
+                "osprotocol._runtime.operations.run_call.child_digest",
+                lambda workflow, data, key: old_child_digest(data),
             )
             patch.setattr("osprotocol._values.serialization.codec.annex_for", lambda notes: "")
             execution = await old.start()

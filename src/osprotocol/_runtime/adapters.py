@@ -33,7 +33,7 @@ from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject
 from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
-from osprotocol._runtime.operations.steps import NOT_BEFORE
+from osprotocol._runtime.operations.step_retries import NOT_BEFORE
 from osprotocol._runtime.operations.tool_calls import MarkerStorage, next_storage
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.shared_state import SharedState

@@ -158,7 +158,7 @@ BUGS = (
     Bug(
         "an answer that came while nobody waited is lost",
         "a person's answer was accepted, and the run asks again",
-        "_runtime/operations/requests.py",
+        "_runtime/operations/request_wait.py",
         'if existing is None or existing.status == "cancelled":',
         'if existing is None or existing.status != "open":',
         Cases("histories", 100),

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextvars
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
@@ -32,7 +32,7 @@ from osprotocol._values.identity.copies import Copier
 from osprotocol._values.json import decode
 from osprotocol._values.large import expanded
 from osprotocol.errors import InvalidValueError
-from osprotocol.workflow import StepDefinition, Workflow, step_definition
+from osprotocol.workflow import StepDefinition, Workflow
 
 __all__ = [
     "BLURRED",
@@ -295,18 +295,10 @@ class DescribedStep(OperationCall):
             self.identity = self.caller.identify(self.definition, self.arguments)
         return self.identity
 
-    def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
-        history, position = self.caller.history, self.position
-        records = (history.recorded.get(position), *history.reusable.at(position), *history.undone.at(position))
-        known = {(one.name, one.digest) for one in records if one and one.kind == "step" and one.has_old_digest}
-        if not known:
-            return
-        definition, arguments = step_definition(fn), Arguments(args, kwargs)
-        if (definition.options.name, arguments.old_digests[1]) in known:
-            self.definition = replace(definition, result=step_definition(_untyped).result)
-            self.name, self.digest = definition.options.name, arguments.digest
-            self.arguments = arguments
+    def describe_as(self, definition: StepDefinition, arguments: Arguments) -> None:
+        """Describe it as the call of another function that does the same."""
+        self.definition, self.arguments = definition, arguments
+        self.name, self.digest = definition.options.name, arguments.digest
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         # Of a step that was interrupted under a release up to 0.3.0, only the name is known.
@@ -372,10 +364,6 @@ class DescribedStep(OperationCall):
 
     def load(self, outcome: str) -> object:
         return self.definition.result.load(expanded(outcome))
-
-
-def _untyped() -> Any:
-    """Stand in for a partial's function, whose annotations the first release did not read."""
 
 
 def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> CallArguments:

@@ -6,19 +6,58 @@ were.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import replace
 from typing import Any, assert_never
 
 from osprotocol._compat import RETRY_DEFAULTS
-from osprotocol._lifecycle.policy import backoff_us
+from osprotocol._lifecycle import policy
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.compat.old_digests import arguments_digest
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.history import History
+from osprotocol._values.annex import without_annex
 from osprotocol.errors import ApprovalRejectedError, ChildFailedError, InputExpiredError, StepFailedError
 from osprotocol.protocol.retry import Retry
+from osprotocol.workflow import StepDefinition, step_definition
+
+
+def step_backoff_of(state: RunState) -> Callable[[Retry, int, float], int]:
+    """Return the function that gives the retry delays of a run's steps."""
+    return step_backoff_us if state.is_from_first_release else policy.step_backoff_us
 
 
 def step_backoff_us(retry: Retry, n: int, fraction: float) -> int:
     """Return the microseconds before retry `n` of a step. Omitted options mean no backoff, no cap and no jitter."""
     options = {name: old if name in retry._defaulted else getattr(retry, name) for name, old in RETRY_DEFAULTS.items()}
-    return backoff_us(n, retry.delay_ms, fraction=fraction, **options)
+    return policy.backoff_us(n, retry.delay_ms, fraction=fraction, **options)
+
+
+def partial_step(
+    history: History, position: str, fn: Callable[..., Any], old_digest: Callable[[], str]
+) -> StepDefinition | None:
+    """Return the step that the first release made of a `functools.partial`, if the journal has a call in that form.
+
+    That release ignored the arguments that the partial holds. `old_digest` returns its digest of the others.
+    """
+    records = (history.recorded.get(position), *history.reusable.at(position), *history.undone.at(position))
+    steps = (record for record in records if record is not None and record.kind == "step")
+    old_calls = {(step.name, step.digest) for step in steps if step.has_old_digest}
+    if not old_calls:
+        return None
+    definition = step_definition(fn)
+    if (definition.options.name, old_digest()) not in old_calls:
+        return None
+    return replace(definition, result=step_definition(_untyped).result)
+
+
+def _untyped() -> Any:
+    """Stand in for a partial's function, whose annotations the first release did not read."""
+
+
+def recorded_child(state: RunState, recorded: Recorded, data: bytes) -> bool:
+    """Return whether a record is the one that the first release wrote for a child run with this input."""
+    return state.is_from_first_release and recorded.digest == child_digest(without_annex(data))
 
 
 def child_digest(named_input: bytes) -> str:

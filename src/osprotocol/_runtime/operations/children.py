@@ -3,33 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Any
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
-from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.calls.compare import is_same_input
 from osprotocol._runtime.calls.describe import (
-    Arguments,
-    OperationCall,
-    changed_inputs,
-    child_digest,
-    differs_by_defaults,
-    input_names,
     old_child_digest,
-    without_spelling,
 )
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
-from osprotocol._runtime.core.spans import parent_here
 from osprotocol._runtime.operations.child_outcomes import (
     WITHDRAWN,
     lost_outcome,
@@ -38,21 +28,18 @@ from osprotocol._runtime.operations.child_outcomes import (
     request_outcome,
 )
 from osprotocol._runtime.operations.doubts import ask_before_start
-from osprotocol._runtime.operations.lookups import fetch, fetched, find
+from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.matching import check_recorded, load, take_reusable
+from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome, take_reusable
+from osprotocol._runtime.operations.run_call import RunCall, has_input
 from osprotocol._runtime.records import Previous, Recorded, is_decided
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
-from osprotocol._runtime.stored.fingerprints import CallDetails, Passing, with_details
-from osprotocol._store.interface import Store
-from osprotocol._store.reader import last_successor, read_input
+from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Operation, Transaction
-from osprotocol._tracing.contexts import under
-from osprotocol._values.annex import without_annex
-from osprotocol._values.identity.sets import Reordered
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field
+from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import (
     ChildFailedError,
     InvalidOptionError,
@@ -61,69 +48,7 @@ from osprotocol.errors import (
     RecordedTraceback,
 )
 from osprotocol.protocol.run import refuse_connection
-from osprotocol.workflow import StepDefinition, Workflow
-
-
-class RunCall(OperationCall):
-    """A call that starts a run of a workflow with the input `data`.
-
-    Attributes:
-        draws: the checksum of the draws that its caller has seen.
-    """
-
-    __slots__ = ("_names", "attempt", "data", "draws", "position", "workflow")
-
-    def __init__(
-        self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes, start_key: str | None = None
-    ) -> None:
-        super().__init__("child", workflow.name, child_digest(workflow, data, start_key))
-        self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
-        self.draws = ""
-        self._names: dict[str, Passing] | None = None
-        attempt.out.require_format_of(data)
-
-    def stored_digest(self, *, lost_race: bool = False) -> str:
-        """Return its digest and details, which name the arguments of a task."""
-        if self._names is None and self.workflow._is_task:
-            self._names = input_names(self.data)
-        return with_details(self.digest, CallDetails(self._names, lost_race=lost_race, draws=self.draws))
-
-    @property
-    def step(self) -> StepDefinition | None:
-        return self.workflow._step
-
-    def changed(self, recorded: Recorded) -> set[str] | None:
-        if not self.workflow._is_task:
-            return None
-        stored = _stored_input(self.attempt, recorded)
-        return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
-
-    def by_name(self) -> dict[str, Any]:
-        return dict(decode(self.data))
-
-    def differs_by_defaults(self, recorded: Recorded) -> bool:
-        stored = _stored_input(self.attempt, recorded)
-        return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored[0])
-
-    def has_unstable_digest(self) -> bool:
-        return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).is_restated
-
-    def show(self) -> dict[str, Any]:
-        return {"input": decode(self.data)}
-
-    def _had_other_digest(self) -> bool:
-        """Return whether releases up to 0.3.0, which left its sets unsorted, would not recognize the call."""
-        if type(self.data) is not Reordered:
-            return False
-        return child_digest(self.workflow, self.data.former, self.fingerprint.start_key) != self.digest
-
-    def start_command(self) -> c.Start:
-        """Return the command that starts the run, in the trace of the code that calls it."""
-        if self._had_other_digest():
-            self.attempt.out.require_format(SAFE_RECOVERY)
-        state = self.attempt.claim.state
-        start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
-        return start if state.trace_context is None else start._replace(trace_context=under(parent_here(state)))
+from osprotocol.workflow import Workflow
 
 
 class _ChildCall(RunCall):
@@ -137,11 +62,11 @@ class _ChildCall(RunCall):
     """
 
     __slots__ = ("branch", "id", "key", "wait")
-    branch: Branch
     wait: Wait
 
-    def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
-        super().__init__(attempt, position, workflow, data)
+    def __init__(self, attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], data: bytes) -> None:
+        super().__init__(attempt, branch.next_position(), workflow, data)
+        self.branch = branch
         self.id = ""
         self.key = 0
 
@@ -154,8 +79,7 @@ class _ChildCall(RunCall):
 
     def is_first_release(self, recorded: Recorded) -> bool:
         """Return whether a record is the one that the first release wrote for this call."""
-        is_old = self.attempt.claim.state.is_from_first_release
-        return is_old and recorded.digest == first_release.child_digest(without_annex(self.data))
+        return first_release.recorded_child(self.attempt.claim.state, recorded, self.data)
 
     def load(self, outcome: str) -> object:
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
@@ -234,108 +158,140 @@ class _ChildCall(RunCall):
         request_outcome(self.attempt, run_id, on_outcome)
 
 
-def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Return whether the run that a record names has this input."""
-    stored = _stored_input(attempt, recorded)
-    if is_same_input(recorded, stored, workflow, data):
-        return True
-    bare = (without_spelling(stored[0]).decode(), stored[1]) if stored and workflow._is_task else None
-    return bare is not None and is_same_input(recorded, bare, workflow, without_spelling(data))
-
-
-def _stored_input(attempt: Attempt, recorded: Recorded) -> tuple[str, str] | None:
-    return None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
-
-
-def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
-    """Return the JSON of a run's input and its digest, or None if the run was deleted."""
-    state = store.here.find(run_id)
-    data = None if state is None else read_input(store.here.rows, state.key)
-    return None if state is None or data is None else (data.decode(), state.input_digest)
-
-
 async def run_child(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
-    """Run a child run at the next position of a branch, and return its output."""
-    if attempt.claim.state.depth + 1 > limits.CHILD_DEPTH:
-        raise LimitExceededError("nested child runs", attempt.claim.state.depth + 1, "CHILD_DEPTH", limits.CHILD_DEPTH)
+    """Return the output of a child run, or raise its failure: replay it, reuse it, or start it and wait."""
+    _check_depth(attempt)
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    _check_options(workflow)
+    child = _ChildCall(attempt, branch, workflow, data)
+    recorded = check_recorded(attempt, child.position, child)
+
+    # Replay it: the journal has its outcome at this position.
+    if recorded is not None and recorded.completed is not None:
+        replayed = await replay_outcome(attempt, branch, child.position, recorded.completed)
+        return _outcome(child, replayed, recorded)
+
+    # Reuse it: an earlier attempt has made the same call, or a person gives its outcome.
+    earlier = recorded or await _take_reusable(child)
+    if earlier is None:
+        workflow.output.check()
+        if chosen := await _ask_if_in_doubt(child):
+            return _outcome(child, chosen.value, None)
+        _check_new_start(child, losses)
+    elif earlier.completed is not None:
+        return _outcome(child, earlier.completed, earlier)
+
+    # Start it, unless it is running already, and wait.
+    await _pass_boundary(child, recorded)
+    await _start_or_adopt(child, earlier)
+    return _outcome(child, await _wait_for_end(child), recorded)
+
+
+def _check_depth(attempt: Attempt) -> None:
+    depth = attempt.claim.state.depth + 1
+    if depth > limits.CHILD_DEPTH:
+        raise LimitExceededError("nested child runs", depth, "CHILD_DEPTH", limits.CHILD_DEPTH)
+
+
+def _check_options(workflow: Workflow[..., Any]) -> None:
     refuse_connection(workflow.run_options)
     if workflow.run_options.idempotency_key is not None:
         raise InvalidOptionError("idempotency_key", "is not allowed for a child run, which its parent starts only once")
-    position = branch.next_position()
-    child = _ChildCall(attempt, position, workflow, data)
-    recorded = check_recorded(attempt, position, child)
-    if recorded is not None and recorded.completed is not None:
-        ended = await fetched(attempt, branch, recorded.completed.value or "null")
-        if not attempt.journal.replayed(branch, position):
-            await attempt.scheduler.outcome(branch, position)
-        return _outcome(child, ended, recorded)
-    if recorded is None and attempt.history.reusable:
-        await _drop_withdrawn(child, branch)
-    reusable = await take_reusable(attempt, branch, position, child) if recorded is None else None
-    if reusable is not None and reusable.completed is not None:
-        return _outcome(child, reusable.completed.value, reusable)
-    if recorded is None and reusable is None:  # a child run that an earlier release started is not checked again
-        workflow.output.check()
-        if attempt.history.retry_event or attempt.matcher.lent:
-            outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
-            if chosen := await ask_before_start(attempt, branch, child, workflow.output, outcome_with):
-                return _outcome(child, chosen.value, None)
-        if workflow.run_options.has_functions:
-            attempt.worker.check_options(workflow, workflow.run_options)
-        if losses:
-            report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
+
+
+def _check_new_start(child: _ChildCall, losses: Collection[Loss]) -> None:
+    """Check what a recorded child run is excused from, since it may have begun before these checks existed."""
+    attempt, workflow = child.attempt, child.workflow
+    if workflow.run_options.has_functions:
+        attempt.worker.check_options(workflow, workflow.run_options)
+    if losses:
+        report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
+
+
+async def _ask_if_in_doubt(child: _ChildCall) -> c.Entry | None:
+    """Return the outcome that a person chooses for a call that may repeat an earlier one; None to start the run."""
+    attempt = child.attempt
+    may_repeat = attempt.history.retry_event or attempt.matcher.lent
+    if not may_repeat:
+        return None
+    outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
+    return await ask_before_start(attempt, child.branch, child, child.workflow.output, outcome_with)
+
+
+async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
+    """Wait until something new may start. A `recorded` child run is awaited even if a cancel or a stop comes first."""
+    attempt = child.attempt
     try:
-        await attempt.pass_boundary(branch, durable=False)
+        await attempt.pass_boundary(child.branch, durable=False)
     except asyncio.CancelledError:
         if recorded is not None and attempt.cancellation.is_delivered:
-            attempt.cancellation.add_child(position, child.name, recorded.run_id or "")
+            attempt.cancellation.add_child(child.position, child.name, recorded.run_id or "")
         raise
     except BranchStopped:
         if recorded is None or recorded.begun is None:
             raise
         # It was still running when its group stopped, and the process that should have awaited it is gone.
         child.id = decode(recorded.begun.value)["runId"]
-        if branch.has_lost:
+        if child.branch.has_lost:
             child.withdraw()
-        if attempt.history.has_passed(after(position)):
+        if attempt.history.has_passed(after(child.position)):
             raise  # the code continued without it
-    child.branch, child.wait = branch, Wait()
-    child.draws = attempt.caller.draws_checksum
-    begun = recorded or reusable
-    previous = None if begun is None else await _find_previous(child, branch, begun)
+
+
+async def _start_or_adopt(child: _ChildCall, earlier: Recorded | None) -> None:
+    """Give the call its run, and listen for the end of that. The run of an `earlier` record may have ended."""
+    attempt = child.attempt
+    child.wait = Wait()
+    child.note_draws()
+    previous = None if earlier is None else await _find_previous(child, child.branch, earlier)
     if not child.id:
         _start(child, previous)
-    attempt.scheduler.listen(position, child.ended)
-    attempt.cancellation.set_draining(position, child)
-    if begun is not None and branch.has_lost:
-        attempt.agenda.withdraw(branch, child.wait)
-    if begun is not None:
+    attempt.scheduler.listen(child.position, child.ended)
+    attempt.cancellation.set_draining(child.position, child)
+    if earlier is not None:
+        if child.branch.has_lost:
+            attempt.agenda.withdraw(child.branch, child.wait)
         child.ended({})
+
+
+async def _wait_for_end(child: _ChildCall) -> Event | str:
+    """Return the outcome of the child run. After a cancel, the cleanup waits for it instead."""
+    attempt = child.attempt
     try:
-        outcome = await attempt.scheduler.outcome(branch, position, child.wait)
+        outcome: Event | str | None = await attempt.scheduler.outcome(child.branch, child.position, child.wait)
     except asyncio.CancelledError:
         if attempt.cancellation.is_delivered:
-            attempt.cancellation.add_child(position, child.name, child.id)
+            attempt.cancellation.add_child(child.position, child.name, child.id)
         raise
     finally:
-        attempt.cancellation.set_draining(position, None)
-    return _outcome(child, outcome or lost_outcome(child.id), recorded)
+        attempt.cancellation.set_draining(child.position, None)
+    return outcome or lost_outcome(child.id)
 
 
-async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
+async def _take_reusable(child: _ChildCall) -> Recorded | None:
+    if not child.attempt.history.reusable:
+        return None
+    if child.branch.race is not None:
+        await _drop_withdrawn(child)
+    return await take_reusable(child.attempt, child.branch, child.position, child)
+
+
+async def _drop_withdrawn(child: _ChildCall) -> None:
     """Discard the outcome of a child run whose race a failure ended in an earlier attempt.
 
     Unless the call loses again, a new child run starts.
     """
     attempt = child.attempt
-    for reusable in attempt.history.reusable.at(child.position) if branch.race is not None else ():
+    for reusable in attempt.history.reusable.at(child.position):
         ended = reusable.completed
-        if reusable.kind == "child" and ended is not None and _is_withdrawn(ended) and not reusable.details.lost_race:
-            await attempt.pass_boundary(branch, durable=False)
-            await attempt.agenda.await_old_turn(branch, ended)
+        if reusable.kind != "child" or ended is None:
+            continue
+        was_stopped_by_failure = _is_withdrawn(ended) and not reusable.details.lost_race
+        if was_stopped_by_failure:
+            await attempt.pass_boundary(child.branch, durable=False)
+            await attempt.agenda.await_old_turn(child.branch, ended)
             attempt.history.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 

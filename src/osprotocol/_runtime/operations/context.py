@@ -35,10 +35,10 @@ from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.fan_out import FanOut, FinishingMap, check_finished, check_size
+from osprotocol._runtime.operations.inputs import ask_input, ask_message
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.matching import check_recorded, take_reusable
 from osprotocol._runtime.operations.patches import Patch
-from osprotocol._runtime.operations.requests import ask_input, ask_message
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.starts import start_run

@@ -12,7 +12,7 @@ from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.operations.lookups import fetched
-from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
+from osprotocol._runtime.operations.outcome_requests import AcceptedRecord, OutcomeRequest
 from osprotocol._values.serialization.codec import Codec
 
 _ROUNDS = 25
@@ -71,14 +71,14 @@ async def ask_before_start(
     await attempt.pass_boundary(branch, durable=False)
     attempt.out.require_format(STABLE_REPLAY)
     prompt, payload = (call.description, {}) if doubt is None else uncertain_call_request(doubt, position, call.name)
-    answer = await ask_attention(attempt, branch, position, prompt, payload, result, is_asked)
-    if answer is None:
+    choice = await OutcomeRequest(attempt, branch, position, prompt, payload, result).ask(is_opened=is_asked)
+    if choice is None:
         return None
-    if answer.startswith(ACCEPT):
-        accepted = attempt.matcher.take_accepted(position, call, answer.removeprefix(ACCEPT))
+    if isinstance(choice, AcceptedRecord):
+        accepted = attempt.matcher.take_accepted(position, call, choice.digest)
         value = await fetched(attempt, branch, accepted.last.value or "null")
     else:
-        value = outcome_of(answer)
+        value = outcome_of(choice.json)
     entry = c.Entry(f"{call.kind}.completed", position, call.name, call.digest, None, value)
     await attempt.journal.conclude(branch, entry)
     return entry

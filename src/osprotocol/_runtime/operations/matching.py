@@ -10,6 +10,7 @@ from typing import Any, TypeVar, cast
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
 from osprotocol._lifecycle.positions import group_of, host_of
+from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Conflict, difference_of, is_edit_of, misfit
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
@@ -60,6 +61,15 @@ def _may_be_renumbered(attempt: Attempt, position: str, call: OperationCall) -> 
     """Return whether a hosted call is the edit of an open operation, whose record it has yet to get."""
     beside = (one for at, one in attempt.cursor.unclaimed.items() if group_of(at) == group_of(position))
     return bool(host_of(position)) and any(is_edit_of(call, one) for one in beside)
+
+
+async def replay_outcome(attempt: Attempt, branch: Branch, position: str, outcome: Event) -> Event:
+    """Wait for the turn of a recorded outcome, and return it with its large value loaded."""
+    if outcome.value is not None and has_large_value(outcome.value):
+        outcome = outcome._replace(value=await fetched(attempt, branch, outcome.value))
+    if not attempt.journal.replayed(branch, position):
+        await attempt.scheduler.outcome(branch, position)
+    return outcome
 
 
 def load(

@@ -13,10 +13,10 @@ from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.failures import error_info
-from osprotocol._runtime.operations.children import RunCall, has_input
 from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.matching import check_recorded, take_reusable
+from osprotocol._runtime.operations.matching import check_recorded, replay_outcome, take_reusable
+from osprotocol._runtime.operations.run_call import RunCall, has_input
 from osprotocol._runtime.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
@@ -38,7 +38,7 @@ class _StartCall(RunCall):
         self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
         super().__init__(attempt, position, workflow, data, self.key_digest)
         self.kind, self.name = "step", START_STEP + self.name
-        self.draws = attempt.caller.draws_checksum
+        self.note_draws()
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
@@ -83,9 +83,7 @@ async def start_run(
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
     if recorded is not None and recorded.completed is not None:
-        if not attempt.journal.replayed(branch, call.position):
-            await attempt.scheduler.outcome(branch, call.position)
-        return call.result_of(recorded.completed)
+        return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
     recorded = recorded or await take_reusable(attempt, branch, call.position, call)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(recorded.completed)

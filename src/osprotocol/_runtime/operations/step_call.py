@@ -5,6 +5,7 @@ from __future__ import annotations
 import operator
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.calls.describe import Arguments, DescribedStep, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -54,30 +55,58 @@ class StepCall(DescribedStep):
         text = data.decode() if len(data) <= LARGE_BYTES else out.storable(data)
         return self.entry("step.completed", text, started_at)
 
+    def prepare_records(self, begun: Recorded | None) -> None:
+        """Give a call that is not replayed its digest. `begun` is its record at this position."""
+        if begun is None and self.attempt.history.has_leftovers:
+            self.respell()
+        self.complete()
+        keeps_digest = begun is not None and not begun.is_interrupted
+        is_new_to_old_workers = self.identity is not None and self.identity.is_restated
+        if is_new_to_old_workers and not keeps_digest:
+            self.attempt.out.require_format(STABLE_REPLAY)
+
     def label(self, recorded: Recorded | None) -> None:
         """Set the key, digest and title for its records. A step that was begun before keeps its own."""
-        attempt, definition = self.attempt, self.definition
-        if recorded is not None or attempt.history.undone or attempt.history.displaced:
-            root = attempt.claim.state.root_of_steps
-            key, kept = attempt.matcher.take_key(self, recorded, root)
-            if kept is not None and kept.digest != self.digest:
-                self.digest, self.names = kept.digest, kept.details.names
-            self.key = None if key == f"{root}:{self.position}" else key
-        if recorded and recorded.is_interrupted and self.differing(recorded) and not self.ignores_changes(recorded):
-            text = f"step {self.name} runs again with the key of an interrupted call, but with other arguments"
-            attempt.claim.warn_once(f"{text}; the code is not deterministic, as when it loops over a set")
+        history, definition = self.attempt.history, self.definition
+        may_have_other_key = recorded is not None or history.undone.by_id or history.displaced
+        if may_have_other_key:
+            self._take_key(recorded)
+        if recorded is not None and recorded.is_interrupted:
+            self._warn_of_other_arguments(recorded)
         if definition.title is not None:
             recorded_title = None if recorded is None else recorded.last.title
             self.title = recorded_title or titled(definition.title, definition.function, *self.original_arguments)
 
+    def _take_key(self, recorded: Recorded | None) -> None:
+        root = self.attempt.claim.state.root_of_steps
+        key, kept = self.attempt.matcher.take_key(self, recorded, root)
+        if kept is not None and kept.digest != self.digest:
+            self.digest, self.names = kept.digest, kept.details.names
+        self.key = None if key == f"{root}:{self.position}" else key
+
+    def _warn_of_other_arguments(self, interrupted: Recorded) -> None:
+        if self.differing(interrupted) and not self.ignores_changes(interrupted):
+            text = f"step {self.name} runs again with the key of an interrupted call, but with other arguments"
+            self.attempt.claim.warn_once(f"{text}; the code is not deterministic, as when it loops over a set")
+
     def watch_arguments(self) -> Originals | None:
         """Before the first try, note its iterators, and return what it receives without a copy."""
-        identity, self.identity, options = self.identify(), None, self.definition.options  # most no longer need it
+        if self.identity is None:
+            return None  # it has only numbers and texts
+        identity, self.identity = self.identity, None  # most no longer need it
         if iterators_of(identity):
             register_iterators(self.attempt, self.name, self.position, identity)
-            self.bookmarks = None if options.retry is None else Bookmarks(identity)
+            self.bookmarks = None if self.definition.options.retry is None else Bookmarks(identity)
         is_watched = identity.surroundings.watched or identity.surroundings.objects
         return Originals(identity) if is_watched and not self.branch.has_code_beside else None
+
+    def end_execution(self, originals: Originals | None) -> None:
+        """After the last try, stop showing its failure on the run, and warn if it has changed those originals."""
+        attempt = self.attempt
+        if attempt.out.retrying:
+            attempt.out.set_retrying(self.position, None)
+        if originals is not None and not attempt.claim.is_over:
+            originals.warn_of_changes(attempt, self.branch, self.name)
 
     def redefine(self, definition: StepDefinition, key: str | None = None) -> None:
         """Execute a stand-in or a wrapper of its function, perhaps with another idempotency key."""

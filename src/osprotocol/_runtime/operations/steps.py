@@ -1,180 +1,120 @@
-"""Executes a step: replay, retries, and the record of its outcome."""
+"""`ctx.step`: replays a step, reuses its outcome (`step_reuse.py`), or executes it in tries (`step_try.py`)."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import partial
 from typing import Any, NoReturn
 
 from osprotocol._definition.hooks import step_hooks
-from osprotocol._foundation import debugger
-from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._lifecycle.policy import step_backoff_us
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
 from osprotocol._runtime.calls.describe import Arguments, had_iterators, unpacked
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
-from osprotocol._runtime.core.pools.parts import StepParts
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.slots import Slots
-from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.operations.doubts import find_doubt, warn_of_new_id
+from osprotocol._runtime.failures import traceback_of
+from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.interruption import is_worker_stopping
-from osprotocol._runtime.operations.lookups import fetched
-from osprotocol._runtime.operations.matching import check_recorded, load, record_reused
-from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
+from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
+from osprotocol._runtime.operations.step_retries import tries_again
+from osprotocol._runtime.operations.step_reuse import reuse_earlier_work
 from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
 from osprotocol._runtime.operations.step_try import Ending, Try
-from osprotocol._runtime.operations.transactional import add_receipt, has_receipt_key
+from osprotocol._runtime.operations.transactional import add_receipt
 from osprotocol._runtime.records import CUT_OFF, Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
-from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.step_hooks import with_hooks
-from osprotocol._runtime.stored.events import KEY, POSTPONED
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import has_large_value
 from osprotocol.errors import (
-    InvalidValueError,
     NotAwaitedError,
     StepTimedOutError,
-    TerminalError,
-    WorkflowDefinitionError,
 )
-from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.retry import RetryLater
 from osprotocol.workflow import step_definition
-
-NOT_BEFORE = "__osp_delay_us__"
-"""An attribute of an error: the minimum delay before the next try."""
-_NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
 
 
 async def execute_step(
     attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
-    """Return the result of a step: from the journal, or by executing it until it succeeds or fails for good."""
-    if isinstance(fn, partial):
-        inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
-        call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
-        call.match_first_release(fn, args, kwargs)
-    else:
-        call = StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
-    arguments, definition, history = call.arguments, call.definition, attempt.history
-    recorded = check_recorded(attempt, call.position, call) if history.recorded or history.crashes else None
-    if recorded is not None and history.reusable.by_id:
-        attempt.matcher.note_divergence(call.position)
+    """Return the result of a step, or raise its failure: replay it, reuse it, or execute it."""
+    call = _describe(attempt, branch, fn, args, kwargs)
+    recorded = _claim_record(call)
+
+    # Replay it: the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:
-        event = recorded.completed
-        if recorded.code is None and not definition.origin and call.caller.inherited_closure is None:
-            call.caller.note_inherited_closure(call.name)
-            warn_of_new_id(attempt)
-        if has_large_value(event.value):
-            event = event._replace(value=await fetched(attempt, branch, event.value))
-        if not attempt.journal.replayed(branch, call.position):
-            await attempt.scheduler.outcome(branch, call.position)
-        return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
-    if recorded is None and (history.reusable.by_id or history.undone.by_id):
-        call.respell()
-    call.complete()
-    if (recorded is None or recorded.is_interrupted) and call.identity is not None and call.identity.is_restated:
-        attempt.out.require_format(STABLE_REPLAY)
-    uncertain = None
-    if recorded is None and history.reusable.by_id:
-        await attempt.pass_boundary(branch, durable=False)
-        uncertain = attempt.matcher.find_reusable(call)
-        if uncertain is not None and uncertain.likeness is Likeness.SAME:
-            recorded, uncertain = uncertain.recorded, None
-            history.reusable.remove(recorded)
-            await record_reused(attempt, branch, call.position, recorded)
-            if recorded.completed is not None:
-                return _replayed(call, recorded.completed)
-        elif uncertain is None:
-            attempt.matcher.note_divergence(call.position)
-    may_repeat = (
-        history.reusable.by_id
-        or history.undone.by_id
-        or ((history.recorded or history.retry_event) and attempt.matcher.lent)
-    )
-    if may_repeat and recorded is None and uncertain is None and attempt.matcher.find_undone(call) is None:
-        uncertain = await find_doubt(attempt, branch, call)
-    if recorded is not None or history.undone.by_id or history.displaced or definition.title is not None:
-        call.label(recorded)
-    if recorded is not None or uncertain is not None:
-        outcome = await _resume(call, recorded, uncertain)
-        if outcome is not None:
-            return _replayed(call, outcome)
-    originals = None if call.identity is None else call.watch_arguments()
+        outcome = await replay_outcome(attempt, branch, call.position, recorded.completed)
+        return _result_of(call, outcome, may_have_read=call.arguments.has_iterator or had_iterators(recorded))
+
+    # Reuse it: an earlier attempt has made the same call, or a person gives its outcome.
+    call.prepare_records(recorded)
+    earlier = await reuse_earlier_work(call, recorded)
+    if earlier.outcome is not None:
+        return _result_of(call, earlier.outcome)
+
+    # Execute it.
+    originals = call.watch_arguments()
     try:
-        return await _execute(call, 0 if recorded is None else recorded.retries)
+        return await _execute(call, earlier.failures)
     finally:
-        if attempt.out.retrying:
-            attempt.out.set_retrying(call.position, None)
-        if originals is not None and not attempt.claim.is_over:
-            originals.warn_of_changes(attempt, branch, call.name)
+        call.end_execution(originals)
 
 
-def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
-    """Return the result of a step that was not executed in this pass, or raise its failure."""
+def _describe(
+    attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> StepCall:
+    """Return the call at the next position of a branch. What a `functools.partial` holds are arguments too."""
+    if not isinstance(fn, partial):
+        return StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
+    inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
+    call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
+    old = first_release.partial_step(attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests[1])
+    if old is not None:
+        call.describe_as(old, Arguments(args, kwargs))
+    return call
+
+
+def _claim_record(call: StepCall) -> Recorded | None:
+    """Return the record of a call at its position; None if it is new there. It raises as `check_recorded` does."""
+    attempt, history = call.attempt, call.attempt.history
+    if not (history.recorded or history.crashes):
+        return None
+    recorded = check_recorded(attempt, call.position, call)
+    if recorded is None:
+        return None
+    if history.reusable.by_id:
+        attempt.matcher.note_divergence(call.position)
+    is_inherited = recorded.code is None and recorded.completed is not None
+    if is_inherited:
+        _note_inherited(call)
+    return recorded
+
+
+def _note_inherited(call: StepCall) -> None:
+    """Note an outcome from another run. A closure or an object may have held the id of that run."""
+    is_plain_function = call.definition.origin is not None
+    if not is_plain_function and call.caller.inherited_closure is None:
+        call.caller.note_inherited_closure(call.name)
+        warn_of_new_id(call.attempt)
+
+
+def _result_of(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
+    """Return the result of a step that was not executed in this pass, or raise its failure.
+
+    If it `may_have_read` an iterator, that is not where the step has left it.
+    """
     if may_have_read:
         note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
         what = f"result of step {call.name}"
         return load(call.attempt, call.position, what, call.load, outcome.value or "null", call.definition.result)
     raise failure_of(call, decode(outcome.value))
-
-
-async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | None) -> Event | c.Entry | None:
-    """Resume a step that had started or may have run: wait out its retry delay, or ask a person for its outcome.
-
-    Return the outcome that the person chose, or None if the step must be executed.
-    """
-    attempt, branch, position = call.attempt, call.branch, call.position
-    begun = None if recorded is None else recorded.begun
-    if (begun is None or begun.type in (POSTPONED, STEPS_RUNNING)) and uncertain is None:
-        return None
-    if begun is not None and begun.type == "step.retrying":
-        data = decode(begun.value)
-        with _retrying(call, begun.at, data):
-            await attempt.pass_boundary(branch, durable=False)
-            await _delay(call, data["until"], data["paused"], begun.number)
-        return None
-    await attempt.pass_boundary(branch, durable=False)
-    is_transactional = call.definition.options.transaction is not None and has_receipt_key(call)
-    if is_transactional and uncertain is None and begun is not None and begun.type == "step.started":
-        return None  # its receipt tells whether it had its effect
-    if uncertain is not None:
-        attempt.journal.record(start_entry(call))
-        prompt, payload = uncertain_call_request(uncertain, position, call.name)
-    else:
-        prompt = (
-            f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
-            """Answer 'retry' to run it again, or {"action": "skip", "value": ...} to give its result instead."""
-        )
-        payload = {"reason": "interrupted", "step": call.name, "key": position}
-    asked = attempt.history.recorded.get(position)
-    if uncertain is None and asked is not None and asked.is_attention:
-        begun = asked.begun  # the step is from an earlier attempt, so its position has only the request
-    is_opened = begun is not None and begun.type == "request.opened"
-    answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_opened)
-    if uncertain is None:
-        attempt.worker.running.parts.discard(StepParts(attempt.journal, call.name, position, 1))
-    if answer is None:
-        return None
-    if not answer.startswith(ACCEPT):
-        entry = call.result_entry(answer.encode())
-        await attempt.journal.conclude(branch, entry)
-        return entry
-    accepted = attempt.matcher.take_accepted(position, call, answer.removeprefix(ACCEPT))
-    await record_reused(attempt, branch, position, accepted)
-    return accepted.completed
 
 
 async def _execute(call: StepCall, failures: int) -> Any:
@@ -195,7 +135,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 continue
             failures += 1
             trace = _trace_of_try(call, error, failures)
-            if await _tries_again(call, error, failures, trace):
+            if await tries_again(call, error, failures, trace):
                 continue
             info = {**record_of_failure(call, error, failures), "traceback": trace, CUT_OFF: is_cut_off}
             copy = redacted_copy(error)
@@ -282,71 +222,3 @@ async def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
         # It is on its way through hosted code, which must not get it twice.
         await call.attempt.scheduler.wait_on(call.branch, call.attempt.gate.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")
-
-
-async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
-    """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
-    attempt, retry = call.attempt, call.definition.options.retry
-    _log_failed_try(call, error, failures, trace)
-    is_final = isinstance(error, _NEVER_RETRIED) or debugger.is_quit(error)
-    if retry is None or failures > retry.attempts or is_final:
-        return False
-    call_back = partial(attempt.worker.call_back, attempt.claim.key)
-    if isinstance(error, RetryLater):
-        delay = error.after_ms * US_PER_MS
-    elif retry.should_retry is None or await call_back("should_retry", retry.should_retry, error):
-        backoff_us = first_release.step_backoff_us if attempt.claim.state.is_from_first_release else step_backoff_us
-        delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
-        delay = max(delay, vars(error).get(NOT_BEFORE, 0))
-    else:
-        return False
-    if not call.rewind(error):
-        attempt.claim.log("warning", f"step {call.name} is {call.remark}", (call.name, call.position))
-        return False
-    until = attempt.worker.clock.now() + delay
-    data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.claim.state.paused_us}
-    if call.key is not None:
-        data[KEY] = call.key
-    with _retrying(call, until - delay, data):
-        attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
-        paused_us, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
-        if retry.on_retry is not None:
-            await call_back("on_retry", retry.on_retry, error, failures)
-        await _delay(call, until, paused_us, event)
-    return True
-
-
-def _log_failed_try(call: StepCall, error: Exception, number: int, trace: str | None) -> None:
-    ref = call.name, call.position
-    if isinstance(error, RetryLater) and not error._is_last:
-        call.attempt.claim.log("info", f"step {call.name} {error} (try {number})", ref)
-    else:
-        text = f"step {call.name} failed (try {number}): {summary_of(error)}"
-        call.attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
-
-
-@contextmanager
-def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
-    """Show a failure on the run during the delay in this block and the next try, unless the step is stopped."""
-    attempt, shown = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
-    failed = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, shown)
-    attempt.out.set_retrying(call.position, failed)
-    try:
-        yield
-    finally:
-        attempt.out.set_retrying(call.position, None)
-    now = attempt.worker.clock.now()
-    attempt.out.set_retrying(call.position, failed._replace(until=now - attempt.claim.state.paused_us))
-
-
-async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
-    attempt = call.attempt
-    if call.branch.is_stopped:
-        raise BranchStopped
-    if call.branch.race is None and until + attempt.claim.state.paused_us - paused_us <= attempt.worker.clock.now():
-        return
-    wait = Wait()
-    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
-    if attempt.cancellation.is_cleaning_up:
-        attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
-    await attempt.scheduler.outcome(call.branch, call.position, wait)

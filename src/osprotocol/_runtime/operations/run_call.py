@@ -1,0 +1,114 @@
+"""`RunCall`: what `ctx.run` and `ctx.start` share to recognize the run that they have started."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import SAFE_RECOVERY
+from osprotocol._runtime.calls.compare import is_same_input
+from osprotocol._runtime.calls.describe import (
+    Arguments,
+    OperationCall,
+    changed_inputs,
+    child_digest,
+    differs_by_defaults,
+    input_names,
+    without_spelling,
+)
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.spans import parent_here
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.stored.fingerprints import CallDetails, Passing, with_details
+from osprotocol._store.interface import Store
+from osprotocol._store.reader import read_input
+from osprotocol._tracing.contexts import under
+from osprotocol._values.identity.sets import Reordered
+from osprotocol._values.json import decode
+from osprotocol.workflow import StepDefinition, Workflow
+
+
+class RunCall(OperationCall):
+    """A call that starts a run of a workflow with the input `data`.
+
+    Attributes:
+        draws: the checksum of the draws that its caller has seen.
+    """
+
+    __slots__ = ("_names", "attempt", "data", "draws", "position", "workflow")
+
+    def __init__(
+        self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes, start_key: str | None = None
+    ) -> None:
+        super().__init__("child", workflow.name, child_digest(workflow, data, start_key))
+        self.attempt, self.position, self.workflow, self.data = attempt, position, workflow, data
+        self.draws = ""
+        self._names: dict[str, Passing] | None = None
+        attempt.out.require_format_of(data)
+
+    def note_draws(self) -> None:
+        """Set `draws`. Its records are written later, outside the task that has seen them."""
+        self.draws = self.attempt.caller.draws_checksum
+
+    def stored_digest(self, *, lost_race: bool = False) -> str:
+        """Return its digest and details, which name the arguments of a task."""
+        if self._names is None and self.workflow._is_task:
+            self._names = input_names(self.data)
+        return with_details(self.digest, CallDetails(self._names, lost_race=lost_race, draws=self.draws))
+
+    @property
+    def step(self) -> StepDefinition | None:
+        return self.workflow._step
+
+    def changed(self, recorded: Recorded) -> set[str] | None:
+        if not self.workflow._is_task:
+            return None
+        stored = _stored_input(self.attempt, recorded)
+        return changed_inputs(self.workflow, self.data, recorded, None if stored is None else stored[0])
+
+    def by_name(self) -> dict[str, Any]:
+        return dict(decode(self.data))
+
+    def differs_by_defaults(self, recorded: Recorded) -> bool:
+        stored = _stored_input(self.attempt, recorded)
+        return differs_by_defaults(self.workflow, self.data, recorded, None if stored is None else stored[0])
+
+    def has_unstable_digest(self) -> bool:
+        return type(self.data) is Reordered or Arguments(*self.workflow.parameters.load(self.data)).is_restated
+
+    def show(self) -> dict[str, Any]:
+        return {"input": decode(self.data)}
+
+    def _had_other_digest(self) -> bool:
+        """Return whether releases up to 0.3.0, which left its sets unsorted, would not recognize the call."""
+        if type(self.data) is not Reordered:
+            return False
+        return child_digest(self.workflow, self.data.former, self.fingerprint.start_key) != self.digest
+
+    def start_command(self) -> c.Start:
+        """Return the command that starts the run, in the trace of the code that calls it."""
+        if self._had_other_digest():
+            self.attempt.out.require_format(SAFE_RECOVERY)
+        state = self.attempt.claim.state
+        start = self.attempt.worker.start_command(self.workflow, self.data, self.workflow.run_options)
+        return start if state.trace_context is None else start._replace(trace_context=under(parent_here(state)))
+
+
+def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
+    """Return whether the run that a record names has this input."""
+    stored = _stored_input(attempt, recorded)
+    if is_same_input(recorded, stored, workflow, data):
+        return True
+    bare = (without_spelling(stored[0]).decode(), stored[1]) if stored and workflow._is_task else None
+    return bare is not None and is_same_input(recorded, bare, workflow, without_spelling(data))
+
+
+def _stored_input(attempt: Attempt, recorded: Recorded) -> tuple[str, str] | None:
+    return None if recorded.run_id is None else attempt.journal.read(_input_of, attempt.worker.store, recorded.run_id)
+
+
+def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
+    """Return the JSON of a run's input and its digest, or None if the run was deleted."""
+    state = store.here.find(run_id)
+    data = None if state is None else read_input(store.here.rows, state.key)
+    return None if state is None or data is None else (data.decode(), state.input_digest)

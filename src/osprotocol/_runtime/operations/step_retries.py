@@ -1,0 +1,118 @@
+"""A step's own retries: whether a failed try is followed by another, and the delay between them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from osprotocol._foundation import debugger
+from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.compat import first_release
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Wait, Withdrawn
+from osprotocol._runtime.failures import error_info, summary_of
+from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.signals import BranchStopped
+from osprotocol._runtime.stored.events import KEY
+from osprotocol._values.json import decode, encode
+from osprotocol.errors import (
+    InvalidValueError,
+    TerminalError,
+    WorkflowDefinitionError,
+)
+from osprotocol.protocol.retry import Retry, RetryLater
+
+NOT_BEFORE = "__osp_delay_us__"
+"""An attribute of an error: the minimum delay before the next try."""
+_NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
+
+
+async def tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
+    """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
+    retry = call.definition.options.retry
+    _log_failed_try(call, error, failures, trace)
+    is_final = isinstance(error, _NEVER_RETRIED) or debugger.is_quit(error)
+    if retry is None or failures > retry.attempts or is_final:
+        return False
+    delay_us = await _delay_us_after(call.attempt, retry, error, failures)
+    if delay_us is None:
+        return False
+    if not call.rewind(error):
+        call.attempt.claim.log("warning", f"step {call.name} is {call.remark}", (call.name, call.position))
+        return False
+    await _record_and_wait(call, retry, error, failures, delay_us)
+    return True
+
+
+async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, failures: int) -> int | None:
+    """Return the delay before the next try; None if the user's `should_retry` wants none."""
+    if isinstance(error, RetryLater):
+        return error.after_ms * US_PER_MS
+    call_back = partial(attempt.worker.call_back, attempt.claim.key)
+    if retry.should_retry is not None and not await call_back("should_retry", retry.should_retry, error):
+        return None
+    backoff_us = first_release.step_backoff_of(attempt.claim.state)
+    least_us: int = vars(error).get(NOT_BEFORE, 0)
+    return max(backoff_us(retry, failures, attempt.worker.ids.fraction()), least_us)
+
+
+async def _record_and_wait(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> None:
+    attempt = call.attempt
+    until = attempt.worker.clock.now() + delay_us
+    data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.claim.state.paused_us}
+    if call.key is not None:
+        data[KEY] = call.key
+    with _retrying(call, until - delay_us, data):
+        attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
+        paused_us, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
+        if retry.on_retry is not None:
+            await attempt.worker.call_back(attempt.claim.key, "on_retry", retry.on_retry, error, failures)
+        await _delay(call, until, paused_us, event)
+
+
+async def finish_retry_delay(call: StepCall, retrying: Event) -> None:
+    """Wait for the rest of a delay that an earlier pass has recorded."""
+    data = decode(retrying.value)
+    with _retrying(call, retrying.at, data):
+        await call.attempt.pass_boundary(call.branch, durable=False)
+        await _delay(call, data["until"], data["paused"], retrying.number)
+
+
+def _log_failed_try(call: StepCall, error: Exception, number: int, trace: str | None) -> None:
+    ref = call.name, call.position
+    if isinstance(error, RetryLater) and not error._is_last:
+        call.attempt.claim.log("info", f"step {call.name} {error} (try {number})", ref)
+    else:
+        text = f"step {call.name} failed (try {number}): {summary_of(error)}"
+        call.attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
+
+
+@contextmanager
+def _retrying(call: StepCall, failed_at: int, data: dict[str, Any]) -> Iterator[None]:
+    """Show a failure on the run during the delay in this block and the next try, unless the step is stopped."""
+    attempt, shown = call.attempt, {"attempt": data["attempt"], "error": data["error"]}
+    failed = c.FailedTry(failed_at, data["until"] - data["paused"], call.name, shown)
+    attempt.out.set_retrying(call.position, failed)
+    try:
+        yield
+    finally:
+        attempt.out.set_retrying(call.position, None)
+    now = attempt.worker.clock.now()
+    attempt.out.set_retrying(call.position, failed._replace(until=now - attempt.claim.state.paused_us))
+
+
+async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
+    attempt = call.attempt
+    if call.branch.is_stopped:
+        raise BranchStopped
+    if call.branch.race is None and until + attempt.claim.state.paused_us - paused_us <= attempt.worker.clock.now():
+        return
+    wait = Wait()
+    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
+    if attempt.cancellation.is_cleaning_up:
+        attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
+    await attempt.scheduler.outcome(call.branch, call.position, wait)
