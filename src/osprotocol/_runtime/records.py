@@ -153,7 +153,7 @@ class Recorded:
 
     @property
     def is_call(self) -> bool:
-        """Whether it is a step or a child run, and so may have an effect."""
+        """Whether it is a step or a child run, which a retry can reuse at any position."""
         return self.kind in _CALLS
 
     @property
@@ -183,6 +183,11 @@ class Recorded:
         if self.kind == "step":
             return data
         return None if data["status"] == "completed" else {"terminal": is_decided(data)}
+
+    @property
+    def may_have_effect(self) -> bool:
+        """Whether repeating it may repeat an effect. Even a child run that failed may have completed steps."""
+        return self.kind == "child" or self.failure is None
 
     @property
     def was_withdrawn(self) -> bool:
@@ -238,7 +243,7 @@ class Recorded:
     @property
     def is_attention(self) -> bool:
         """Whether it only asks a person about the run that the code would start at its position."""
-        return (self.kind, self.name) == ("request", "attention")
+        return self.kind == "request" and self.name == "attention"
 
     @property
     def is_denied(self) -> bool:

@@ -149,9 +149,9 @@ BUGS = (
     Bug(
         "other code than the journal's is not noticed",
         "a changed workflow takes the result of one step for that of another",
-        "_runtime/calls/compare.py",
-        "call.kind and (recorded.name == call.name or call.had_name(recorded))",
-        "call.kind",
+        "_runtime/calls/describe.py",
+        "self.kind and (recorded.name == self.name or self.had_name(recorded))",
+        "self.kind",
         Node("tests/runtime/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens"),
         r"not enough values to unpack",
     ),

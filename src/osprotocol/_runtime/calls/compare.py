@@ -9,10 +9,10 @@ their positions. But if the code repeats such a call, its effect has already hap
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
-from itertools import chain, filterfalse, islice
+from itertools import chain
+from typing import Any
 
 from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
-from osprotocol._runtime.calls.by_name import with_equal_scalars
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
 from osprotocol._runtime.calls.edits import Edit, accepted_edits, edit_of
 from osprotocol._runtime.calls.identity import Likeness
@@ -30,6 +30,7 @@ from osprotocol._runtime.calls.mismatch import (
     uncertain_call_request,
 )
 from osprotocol._runtime.calls.run_inputs import is_same_input
+from osprotocol._runtime.calls.suspects import runs_of_other_code, suspects
 from osprotocol._runtime.records import Recorded, ReusableRecords
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import parse_fingerprint
@@ -38,13 +39,8 @@ from osprotocol.errors import InvalidValueError
 
 __all__ = [
     "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "accepted_edits", "advice_for",
-    "after_crash", "difference_of", "is_edit_of", "is_same_input", "misfit", "uncertain_call_request",
+    "after_crash", "difference_of", "is_edit_of", "is_same_input", "misfit", "suspects", "uncertain_call_request",
 ]  # fmt: skip
-
-_SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
-_ID_START, _ID_END = 8, 6
-_MOST_INPUTS = 20
-"""How many stored inputs at other positions a call is compared with. Calls come in the order of their records."""
 
 
 class Matcher:
@@ -71,50 +67,88 @@ class Matcher:
 
     def compare(self, position: str, call: OperationCall) -> Recorded | Conflict | None:
         """Claim the record at a position. Return it if it matches the call, and None if the call is new there."""
-        caller, history = self._caller, self._history
-        recorded, own = history.recorded.get(position), None
-        if self.lent and (own := self._lent_as(call)) is not None:
-            if recorded is not None and recorded.name == call.name and call.differing(recorded) is None:
-                del self.lent[own]
-            else:
-                self.recalled |= {self.lent[own].position, position}
+        cursor = self._caller.cursor
+        recorded = self._history.recorded.get(position)
+        has_lent_record = bool(self.lent) and self._recall_lent(position, call, recorded)
         if recorded is None:
-            if not caller.cursor.is_caught_up:
+            if not cursor.is_caught_up:
                 self.new_calls[position] = call
             return None
-        caller.cursor.claim(position)
+        cursor.claim(position)
         if recorded.borrowed is not None:
             self.lend(recorded.borrowed)
-        if recorded.name == "attention" and recorded.is_attention:
-            return None
-        parts, is_named = None, recorded.kind == call.kind and (recorded.name == call.name or call.had_name(recorded))
-        if is_named and (parts := call.differing(recorded)) is None:
-            if caller.draws is not None:
-                caller.draws.confirm(position, recorded)
-            self.loose += call.kind == "sleep" and call.digest != recorded.digest and not caller.has_written(recorded)
+        if recorded.is_attention:
+            return None  # it only asks about this call
+        if not call.has_name_of(recorded):
+            return self._judge_other_call(call, recorded, None)
+        parts = call.differing(recorded)
+        if parts is None:
+            self._note_same_call(position, call, recorded)
             return recorded
-        is_edited = not caller.has_written(recorded)
-        if parts is not None and recorded.is_interrupted and not is_edited:
+        if self._excuse_arguments(call, recorded, may_borrow=not has_lent_record):
             return recorded
-        if parts is not None and own is None and call.ignores_changes(recorded):
-            if not self._was_made_before_retry(call):
-                self.loose += is_edited
-                return self.lend(recorded)
-            self.recalled.add(position)
-        is_accepted = recorded.kind == call.kind and call.is_accepted(recorded)
-        if is_accepted and not (position in history.accepts.unused and is_still_called(recorded, call, caller)):
+        return self._judge_other_call(call, recorded, parts)
+
+    def _recall_lent(self, position: str, call: OperationCall, here: Recorded | None) -> bool:
+        """Return whether another call has got the record of this one, and note whether that was a mistake."""
+        key = self._lent_as(call)
+        if key is None:
+            return False
+        has_second_record = here is not None and here.name == call.name and call.differing(here) is None
+        if has_second_record:
+            del self.lent[key]
+        else:
+            self.recalled |= {self.lent[key].position, position}
+        return True
+
+    def _note_same_call(self, position: str, call: OperationCall, recorded: Recorded) -> None:
+        caller = self._caller
+        if caller.draws is not None:
+            caller.draws.confirm(position, recorded)
+        has_other_duration = call.kind == "sleep" and call.digest != recorded.digest
+        if has_other_duration and not caller.has_written(recorded):
+            self.loose += 1
+
+    def _excuse_arguments(self, call: OperationCall, recorded: Recorded, *, may_borrow: bool) -> bool:
+        """Let a call keep its record despite other arguments, if that is safe. Return whether it is."""
+        is_edited = not self._caller.has_written(recorded)
+        if recorded.is_interrupted and not is_edited:
+            return True  # the code is not deterministic; the step runs again, with a warning
+        if not (may_borrow and call.ignores_changes(recorded)):
+            return False
+        if self._was_made_before_retry(call):  # so it is another call, which has moved here
+            self.recalled.add(recorded.position)
+            return False
+        if is_edited:
+            self.loose += 1
+        self.lend(recorded)
+        return True
+
+    def _judge_other_call(
+        self, call: OperationCall, recorded: Recorded, parts: dict[str, Any] | None
+    ) -> Recorded | Conflict:
+        """Return the record of another call if a person has accepted it for this one, and else the conflict."""
+        if self._is_accepted(call, recorded):
             return self.lend(recorded)
         if recorded.is_interrupted:
-            return Conflict(recorded, parts, bool(recorded.digest) and self._may_displace(recorded, call, is_edited))
-        may_replace = recorded.is_tentative and call.may_replace(recorded) and recorded.code != caller.workflow.code
-        return Conflict(recorded, parts, may_replace)
+            return Conflict(recorded, parts, self._may_displace(recorded, call))
+        is_from_other_code = recorded.code != self._caller.workflow.code
+        return Conflict(recorded, parts, recorded.is_tentative and call.may_replace(recorded) and is_from_other_code)
 
-    def _may_displace(self, interrupted: Recorded, call: OperationCall, is_edited: bool) -> bool:
+    def _is_accepted(self, call: OperationCall, recorded: Recorded) -> bool:
+        if recorded.kind != call.kind or not call.is_accepted(recorded):
+            return False
+        # Until the run has acted on an accept, it lapses if the code may still make the recorded call.
+        is_unused = recorded.position in self._history.accepts.unused
+        return not (is_unused and is_still_called(recorded, call, self._caller))
+
+    def _may_displace(self, interrupted: Recorded, call: OperationCall) -> bool:
         """Return whether a call may take the position of an interrupted step, whose key then follows its own call."""
-        history = self._history
+        if not interrupted.digest:
+            return False  # its own call could not be recognized
         if interrupted.name == call.name:
             return interrupted.code is None  # in a retry, which asks before it executes the call
-        if not is_edited or history.undone.interrupted(call.name, interrupted.position):
+        if self._caller.has_written(interrupted) or self._history.undone.interrupted(call.name, interrupted.position):
             return True
         has_key_elsewhere = any(
             one.name == call.name and one.is_interrupted for one in self._caller.cursor.unclaimed.values()
@@ -131,7 +165,7 @@ class Matcher:
 
     def lend(self, recorded: Recorded) -> Recorded:
         """Let a record stand for a changed call, and return it."""
-        if recorded.kind in ("step", "child") and _may_have_effect(recorded):
+        if recorded.is_call and recorded.may_have_effect:
             self.lent[_call_of(recorded)] = self._ever_lent[_call_of(recorded)] = recorded
         return recorded
 
@@ -222,15 +256,10 @@ class Matcher:
         if found is None:
             others = reusable.with_arguments(call.name, call.fingerprint.arguments, call.kind)
             others = reusable.with_name(call.kind, call.name) if call.has_unstable_digest() else others
-            found = next(filter(call.can_reuse, chain(others, self._edited_runs(call))), None)
+            found = next(filter(call.can_reuse, chain(others, runs_of_other_code(self._caller, call))), None)
             if found is not None:
                 reusable.remove(found)
         return found
-
-    def _edited_runs(self, call: OperationCall) -> Iterable[Recorded]:
-        """Return the oldest unclaimed runs that other code has started. A new default changes all their digests."""
-        records = islice(self._history.reusable.with_name(call.kind, call.name), _MOST_INPUTS)
-        return [one for one in records if one.run_id and _may_have_effect(one) and not self._caller.has_written(one)]
 
     def take_moved_answer(self, position: str, call: OperationCall) -> Recorded | None:
         """Take the oldest message or answer for the same request in the same branch, if its position has changed."""
@@ -253,33 +282,6 @@ class Matcher:
             if step.is_in_doubt and step.name == call.name:
                 return Match(step, Likeness.CHANGED, "that was cut off, and had other arguments")
         return None
-
-    def suspects(self, position: str, call: OperationCall) -> list[Match]:
-        """Return the records that a new call may repeat, after an edit or because a value of ours has changed."""
-        draws, history = self._caller.draws, self._history
-        for one in filterfalse(self._caller.has_written, history.undone.interrupted(call.name, position)):
-            return [Match(one, Likeness.CHANGED, "that was interrupted, and had other arguments")]
-        here = [one for one in history.reusable.at(position) if one.name == call.name and _may_have_effect(one)]
-        if call.step is not None and call.step.options.ignore_changes:
-            covers, ignored = call.step.parameters.covers, call.step.options.ignore_changes
-            compared = {name: value for name, value in call.by_name().items() if not covers(ignored, name)}
-            close = with_equal_scalars(compared, history.reusable.with_name(call.kind, call.name))
-            others = filter(_may_have_effect, chain(here, close))
-            unproven = (one for one in here if one.details.names is None and call.changed(one) is None)
-            if found := next(chain(filter(call.ignores_changes, others), unproven), None):
-                return [Match(found, Likeness.CHANGED, "it may differ only in what its ignore_changes names")]
-        for one in (*here, *self._edited_runs(call)):
-            if not self._caller.has_written(one) and call.differs_by_defaults(one):
-                return [Match(one, Likeness.CHANGED, "a default has changed, or a parameter was removed")]
-        records = (one for one in history.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
-        ends = self._caller.run_id[:_ID_START], self._caller.run_id[-_ID_END:]
-        if self._caller.has_read_new_id and any(map(call.mentions, ends)):
-            has_shifted = draws is not None and draws.are_in_doubt
-            alike = (one for one in records if has_shifted or _differs_only_in(ends, call, one))
-            return [Match(one, Likeness.CHANGED, f"it has the id of this run: {NEW_ID}") for one in alike]
-        if draws is None or not draws.are_in_doubt:
-            return []
-        return [Match(one, Likeness.CHANGED, _SHIFTED) for one in records if draws.may_have_shifted(one)]
 
     def take_accepted(self, position: str, call: OperationCall, digest: str) -> Recorded:
         """Take the completed record that a person has accepted for a call.
@@ -331,15 +333,6 @@ def _is_next(history: History, answer: Recorded) -> bool:
     skipped = (one.position for one in (*history.reusable, *history.undone) if one.kind in ("step", "child"))
     is_skipped = any(since < parts(at) < until and not is_beside(at, answer.position) for at in skipped)
     return not (is_skipped or host_of(answer.position))
-
-
-def _differs_only_in(texts: tuple[str, ...], call: OperationCall, recorded: Recorded) -> bool:
-    parts = (repr(part).lower() for part in (call.differing(recorded) or {}).values())
-    return all(any(text in part for text in texts) for part in parts)
-
-
-def _may_have_effect(recorded: Recorded) -> bool:
-    return recorded.kind == "child" or recorded.failure is None
 
 
 def is_edit_of(call: OperationCall, recorded: Recorded) -> bool:

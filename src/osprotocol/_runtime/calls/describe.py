@@ -202,6 +202,10 @@ class OperationCall:
         """Yield the digest of its arguments, and then those of the other ways to pass them."""
         yield self.fingerprint.arguments
 
+    def has_name_of(self, recorded: Recorded) -> bool:
+        """Return whether a record is of the same operation, whatever its arguments."""
+        return recorded.kind == self.kind and (recorded.name == self.name or self.had_name(recorded))
+
     def had_name(self, recorded: Recorded) -> bool:
         """Return whether a record with another name is one of the same step."""
         return False

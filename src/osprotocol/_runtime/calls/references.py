@@ -5,7 +5,7 @@ The answer can miss a step that is looked up by a computed name. `Matcher.take_l
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
@@ -23,40 +23,75 @@ _uses_patches: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKeyDictionary()
 
 def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[str]:
     """Return the names that a function and its helpers use, except inside steps and the function named `skipped`."""
-    words, steps, aliases = set[str](), set[str](), set[str]()
-    spaces: list[Mapping[str, Any]] = []
-    seen: dict[int, Any] = {}
-    pending: list[Any] = [function]
-    while pending := [one for one in pending if id(one) not in seen and type(one) not in SCALARS]:
-        for value in pending:
-            if id(value) in seen:
-                continue
-            seen[id(value)], cls = value, type(value)  # `isinstance` would evaluate a lazy object
-            if issubclass(cls, Workflow):
-                steps.add(value.name)
-                pending += () if value._is_task else (value.function,)
-            elif cls is FunctionType and (step := vars(value).get("__osp_step__")) is not None:
-                steps.add(step.options.name)
-                aliases.add(value.__name__)
-            elif cls is FunctionType:
-                steps.add(value.__name__)
-                pending += [cell.cell_contents for _, cell in cells_of(value)] + [value.__defaults__]
-                if is_users(value.__code__.co_filename) and not scope.is_library(str(value.__module__)):
-                    words.update(_words_in(value.__code__, skipped))
-                    spaces.append(value.__globals__)
-            elif cls in (MethodType, staticmethod, classmethod, partial):
-                pending += [getattr(value, name, None) for name in ("__func__", "__self__", "func", "args")]
-            elif cls in (dict, list, tuple, set, frozenset):
-                pending += () if len(value) > _MEMBERS else value.values() if cls is dict else value
-            elif cls is ModuleType:
-                spaces.append(vars(value))
-            elif issubclass(cls, type):
-                spaces += map(vars, value.__mro__)
-            elif kind_of(value) in ("object", "record", "callable"):
-                spaces.append(attributes_of(value))
-                pending += [cls, spaces[-1].get("__wrapped__")]
-        pending = [space.get(name) for space in spaces for name in words.intersection(space)]
-    return steps | (words - aliases)
+    return _NameSearch(scope, skipped).names_from(function)
+
+
+class _NameSearch:
+    """Follows what code can reach: it looks up each word of the code in each namespace, until nothing is new."""
+
+    def __init__(self, scope: Scope, skipped: str) -> None:
+        self._scope = scope
+        self._skipped = skipped
+        self._words: set[str] = set()
+        self._namespaces: list[Mapping[str, Any]] = []
+        self._callees: set[str] = set()
+        self._aliases: set[str] = set()  # the names of functions whose steps may have other names
+        self._seen: dict[int, Any] = {}
+
+    def names_from(self, function: Callable[..., Any]) -> set[str]:
+        """Return the names of the steps, workflows and functions that it reaches, and the other words in its code."""
+        pending: list[Any] = [function]
+        while pending:
+            self._visit_all(pending)
+            named = (space.get(word) for space in self._namespaces for word in self._words.intersection(space))
+            pending = list(filter(self._is_new, named))
+        return self._callees | (self._words - self._aliases)
+
+    def _is_new(self, value: Any) -> bool:
+        return id(value) not in self._seen and type(value) not in SCALARS
+
+    def _visit_all(self, pending: list[Any]) -> None:
+        while pending:
+            value = pending.pop()
+            if self._is_new(value):
+                self._seen[id(value)] = value
+                pending += self._visit(value)
+
+    def _visit(self, value: Any) -> Iterable[Any]:
+        """Note the names and the namespace of a value, and return what it holds without a name."""
+        cls = type(value)  # `isinstance` would evaluate a lazy object
+        if issubclass(cls, Workflow):
+            self._callees.add(value.name)
+            return () if value._is_task else (value.function,)
+        if cls is FunctionType:
+            return self._visit_function(value)
+        if cls in (MethodType, staticmethod, classmethod, partial):
+            return [getattr(value, name, None) for name in ("__func__", "__self__", "func", "args")]
+        if cls in (dict, list, tuple, set, frozenset):
+            members = value.values() if cls is dict else value
+            return members if len(members) <= _MEMBERS else ()
+        if cls is ModuleType:
+            self._namespaces.append(vars(value))
+        elif issubclass(cls, type):
+            self._namespaces += map(vars, value.__mro__)
+        elif kind_of(value) in ("object", "record", "callable"):
+            attributes = attributes_of(value)
+            self._namespaces.append(attributes)
+            return cls, attributes.get("__wrapped__")
+        return ()
+
+    def _visit_function(self, function: FunctionType) -> Iterable[Any]:
+        step = vars(function).get("__osp_step__")
+        if step is not None:
+            self._callees.add(step.options.name)
+            self._aliases.add(function.__name__)
+            return ()
+        self._callees.add(function.__name__)
+        is_users_code = is_users(function.__code__.co_filename) and not self._scope.is_library(str(function.__module__))
+        if is_users_code:
+            self._words.update(_words_in(function.__code__, self._skipped))
+            self._namespaces.append(function.__globals__)
+        return [*(cell.cell_contents for _, cell in cells_of(function)), function.__defaults__]
 
 
 def uses_patches(workflow: Workflow[..., Any]) -> bool:

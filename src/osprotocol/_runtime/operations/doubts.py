@@ -7,7 +7,7 @@ from typing import Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._runtime.calls.compare import NEW_ID, Match, uncertain_call_request
+from osprotocol._runtime.calls.compare import NEW_ID, Match, suspects, uncertain_call_request
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
@@ -25,17 +25,23 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
         return lent
     if cut_off := attempt.matcher.find_cut_off(branch.position, call):
         return cut_off
-    count, reusable = None, attempt.history.reusable
-    while (
-        (found := attempt.matcher.suspects(branch.position, call))
-        and branch.group is not None
-        and count != len(reusable)
-    ):
+    found = await _unclaimed_suspects(attempt, branch, call)
+    if not found and any(attempt.history.reusable.with_name(call.kind, call.name)):
+        _warn_of_repeat(attempt, call)
+    return min(found, key=lambda match: len(call.differing(match.recorded) or ()), default=None)
+
+
+async def _unclaimed_suspects(attempt: Attempt, branch: Branch, call: OperationCall) -> list[Match]:
+    """Return the suspects that are left once the other branches have stopped claiming records."""
+    reusable = attempt.history.reusable
+    found = suspects(attempt.caller, branch.position, call)
+    others_may_claim = branch.group is not None
+    while found and others_may_claim:
         count = len(reusable)
         await _let_others_claim(attempt, branch)
-    if not found and any(reusable.with_name(call.kind, call.name)):
-        _warn_of_repeat(attempt, call)
-    return min(found, key=lambda one: len(call.differing(one.recorded) or ()), default=None)
+        others_may_claim = len(reusable) != count
+        found = suspects(attempt.caller, branch.position, call)
+    return found
 
 
 def _warn_of_repeat(attempt: Attempt, call: OperationCall) -> None:

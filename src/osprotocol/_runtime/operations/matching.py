@@ -33,28 +33,49 @@ def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Reco
     Raises:
         Unwind: the record is of another call; the run is stopped before any further effect.
     """
-    matcher, history = attempt.matcher, attempt.history
-    loose, found = matcher.loose, matcher.compare(position, call)
-    is_in_doubt = found is None and history.crashes and not _may_be_renumbered(attempt, position, call)
-    if is_in_doubt and attempt.stop_if_crashed(position, call.description):
+    matcher = attempt.matcher
+    loose_before = matcher.loose
+    found = matcher.compare(position, call)
+    if found is None:
+        if attempt.history.crashes:
+            _stop_if_crashed(attempt, position, call)
+        return None
+    if isinstance(found, Conflict):
+        return _settle_conflict(attempt, call, found)
+    is_loose_match = matcher.loose > loose_before
+    if is_loose_match and attempt.may_have_late_patch():  # the other path may fit exactly
+        return _settle_conflict(attempt, call, Conflict(found, None, may_replace=True))
+    return found
+
+
+def _stop_if_crashed(attempt: Attempt, position: str, call: OperationCall) -> None:
+    """Stop before a new call if a lost worker may have begun another step there."""
+    if not _may_be_renumbered(attempt, position, call) and attempt.stop_if_crashed(position, call.description):
         raise Unwind
-    if matcher.loose > loose and attempt.may_have_late_patch():  # the other path may fit exactly
-        found = Conflict(history.recorded[position], None, may_replace=True)
-    if not isinstance(found, Conflict):
-        return found
-    recorded = found.recorded
-    is_free = found.may_replace and not attempt.may_have_late_patch()
-    if is_free and recorded.code not in attempt.codes_elsewhere() - {attempt.claim.workflow.code}:
+
+
+def _settle_conflict(attempt: Attempt, call: OperationCall, conflict: Conflict) -> Recorded | None:
+    """Let a call replace the record of another, or use it if people have accepted that edit, or stop the run."""
+    recorded = conflict.recorded
+    if _may_replace_now(attempt, conflict):
         if recorded.is_interrupted:
             attempt.out.require_format(SAFE_RECOVERY)
-        matcher.replace(position)
+        attempt.matcher.replace(recorded.position)
         return None
-    difference = difference_of(found, call, attempt.caller, partial(fetch_now, attempt))
+    difference = difference_of(conflict, call, attempt.caller, partial(fetch_now, attempt))
     if not attempt.passes_over(difference):
         attempt.stop_for_mismatch(difference)
         raise Unwind
-    attempt.journal.record(c.Entry(ACCEPTED, position, call.name, call.digest))
-    return matcher.lend(recorded)
+    attempt.journal.record(c.Entry(ACCEPTED, recorded.position, call.name, call.digest))
+    return attempt.matcher.lend(recorded)
+
+
+def _may_replace_now(attempt: Attempt, conflict: Conflict) -> bool:
+    """Return False while a patch may explain the conflict, or another worker has the code that wrote the record."""
+    if not conflict.may_replace or attempt.may_have_late_patch():
+        return False
+    other_codes = attempt.codes_elsewhere() - {attempt.claim.workflow.code}
+    return conflict.recorded.code not in other_codes
 
 
 def _may_be_renumbered(attempt: Attempt, position: str, call: OperationCall) -> bool:
