@@ -116,7 +116,7 @@ class Recorded:
             self.borrowed = earlier
 
     def set_value(self, text: str) -> None:
-        """Replace the placeholder in its outcome with the loaded value."""
+        """Replace the value of its outcome, such as a placeholder with what it stands for."""
         self.completed = self.last._replace(value=text)
 
     @property
