@@ -109,6 +109,9 @@ async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool
 async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
     """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
     attempt, branch = call.attempt, call.branch
+    has_start_record = may_expire or call.definition.options.at_most_once
+    if not (has_start_record or attempt.claim.is_over):
+        return True
     try:
         has_waited = may_expire and attempt.history.markers.has(_FIRST_POSITION, FirstStep())
         if has_waited:
