@@ -1,4 +1,4 @@
-"""What runs and maps cost, and how that grows: counted in calls and in objects, not in time."""
+"""What runs and maps cost, and how that grows: counted in instructions, calls and objects, not in time."""
 
 from __future__ import annotations
 
@@ -25,10 +25,12 @@ _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
 _AT_ONCE = 100
-_CALLS_OF_A_RUN, _CALLS_OF_A_STEP, _CALLS_OF_A_VOTE = 309, 120, 744
-"""Of Python functions in all threads, those of asyncio and pydantic included."""
-_ROOM = 1.1
-"""Above those measured numbers, so that naming a condition or a stage in a function of its own breaks no test."""
+_OF_A_RUN, _OF_A_STEP, _OF_A_VOTE, _OF_A_REPLAYED_STEP = 11_012, 4_473, 22_434, 1_388
+"""Bytecode instructions of Python 3.11 in all threads, those of asyncio and pydantic included.
+
+A budget of calls would reward packing decisions into one function. Later versions of Python need fewer instructions.
+"""
+_ROOM = 1.05
 _OBJECTS = 60
 """Measured: 53."""
 _OBJECTS_OF_A_CHILD = 22
@@ -142,23 +144,37 @@ async def asking(ctx: Context, number: int) -> dict[str, Any]:
     return await ctx.step(record)
 
 
+@workflow(name="costs.asking-last")
+async def asking_last(ctx: Context, steps: int) -> None:
+    for number in range(steps):
+        await ctx.step(quick, number)
+    await ctx.wait_for_approval("Go on?")
+
+
 class _Meter:
-    """Counts the calls of all threads that begin after it."""
+    """Counts the bytecode instructions of all threads that begin after it."""
 
     def __init__(self) -> None:
         self.engine: Any = None
         self.count = 0
 
-    def called(self, frame: FrameType, event: str, _: Any) -> None:
-        self.count += event == "call"
+    def trace(self, frame: FrameType, event: str, _: Any) -> Any:
+        if event == "call":
+            frame.f_trace = self.trace  # since Python 3.13, the next line has no effect without it
+            frame.f_trace_opcodes = True
+            frame.f_trace_lines = False
+        self.count += event == "opcode"
+        return self.trace
 
-    async def calls_of(self, coroutines: list[Any]) -> float:
+    async def instructions_of(self, coroutines: list[Any]) -> float:
         before = self.count
-        sys.setprofile(self.called)
+        sys._getframe().f_trace_opcodes = True  # Python 3.12 reports none unless a frame has asked before
+        sys.settrace(self.trace)
         try:
             await asyncio.gather(*coroutines)
         finally:
-            sys.setprofile(None)
+            sys.settrace(None)
+        assert self.count > before
         return (self.count - before) / len(coroutines)
 
     async def parked(self, runs: int) -> list[Any]:
@@ -184,7 +200,7 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
     @asynccontextmanager
     async def connected() -> AsyncIterator[_Meter]:
         meter = _Meter()
-        threading.setprofile(meter.called)
+        threading.settrace(meter.trace)
         try:
             async with connect(tmp_path / "runs.db", durability="off") as client:
                 meter.engine = client._engine
@@ -192,7 +208,7 @@ def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None
                 meter.engine.worker.linger_s = 0
                 yield meter
         finally:
-            threading.setprofile(None)
+            threading.settrace(None)
 
     return connected
 
@@ -206,28 +222,42 @@ async def _vote(execution: Any) -> None:
     await execution.result
 
 
-async def _calls_of_runs(meter: _Meter, steps: int) -> float:
+async def _instructions_of_runs(meter: _Meter, steps: int) -> float:
     """The least of three rounds: the first fills caches, and background work may fall into any."""
-    return min([await meter.calls_of([_run(in_a_row, steps) for _ in range(_AT_ONCE)]) for _ in range(3)])
+    return min([await meter.instructions_of([_run(in_a_row, steps) for _ in range(_AT_ONCE)]) for _ in range(3)])
 
 
-async def test_a_run_of_one_step_costs_a_known_number_of_calls(metered: Any) -> None:
+async def test_a_run_of_one_step_costs_a_known_number_of_instructions(metered: Any) -> None:
     """Whoever adds much to the path that every run takes sees it here."""
     async with metered() as meter:
-        assert await _calls_of_runs(meter, 1) <= _ROOM * _CALLS_OF_A_RUN
+        assert await _instructions_of_runs(meter, 1) <= _ROOM * _OF_A_RUN
 
 
-async def test_a_further_step_costs_a_known_number_of_calls(metered: Any) -> None:
+async def test_a_further_step_costs_a_known_number_of_instructions(metered: Any) -> None:
     async with metered() as meter:
-        few, many = await _calls_of_runs(meter, 1), await _calls_of_runs(meter, 10)
-    assert (many - few) / 9 <= _ROOM * _CALLS_OF_A_STEP
+        few, many = await _instructions_of_runs(meter, 1), await _instructions_of_runs(meter, 10)
+    assert (many - few) / 9 <= _ROOM * _OF_A_STEP
 
 
-async def test_a_vote_on_a_parked_run_costs_a_known_number_of_calls(metered: Any) -> None:
+async def test_a_vote_on_a_parked_run_costs_a_known_number_of_instructions(metered: Any) -> None:
     """From the vote to the result, with the step that follows."""
     async with metered() as meter:
-        rounds = [await meter.calls_of(list(map(_vote, await meter.parked(_AT_ONCE)))) for _ in range(3)]
-    assert min(rounds) <= _ROOM * _CALLS_OF_A_VOTE
+        rounds = [await meter.instructions_of(list(map(_vote, await meter.parked(_AT_ONCE)))) for _ in range(3)]
+    assert min(rounds) <= _ROOM * _OF_A_VOTE
+
+
+async def test_a_replayed_step_costs_a_known_number_of_instructions(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("osprotocol._runtime.core.journal.SLICE_S", 1e6)  # a busy machine would yield more often
+
+    async def replaying(steps: int) -> float:
+        execution = await asking_last.start(steps)
+        await client.clock.settle()
+        return await _Meter().instructions_of([_vote(execution)])
+
+    async with testing.connect(always_park=True) as client:
+        few = min([await replaying(100) for _ in range(3)])
+        many = min([await replaying(300) for _ in range(3)])
+    assert (many - few) / 200 <= _ROOM * _OF_A_REPLAYED_STEP
 
 
 @pytest.mark.parametrize("flow", [in_a_row, in_threads, live, asking], ids=lambda flow: flow.name)
