@@ -190,7 +190,7 @@ def test_nothing_reaches_through_the_engine_of_another_object() -> None:
 
 def test_the_state_of_the_interpreter_is_assigned_only_by_its_owner() -> None:
     """Attributes are told by their names, so one that the assigning file also declares passes."""
-    parts = tuple(f"_runtime/{one}" for one in ("core/", "calls/", "hosting/", "operations/", "replay", "records"))
+    parts = tuple(f"_runtime/{one}" for one in ("core/", "calls/", "hosting/", "operations/", "replay/"))
     users = (*parts, "_engine/worker/", "_runtime/rehearsal.py", "testing/", "agents/")
     declared = {inside(path): set(attributes_in(path)) for path in sources() if inside(path).startswith(users)}
     state = {name for path, names in declared.items() if path.startswith(parts) for name in names}

@@ -30,15 +30,15 @@ from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.hosting.hosted import Hosted, hosting
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
-from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.step_retries import NOT_BEFORE
 from osprotocol._runtime.operations.tool_calls import MarkerStorage, next_storage
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.stored.events import SKIPPED_ANSWER, STOPPED_TURN
 from osprotocol._runtime.stored.markers import WHOLE_RUN, AdapterPath, ToolCall, Verdict
+from osprotocol._runtime.subjects import short_digest, subject_of
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import decode, encode

@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import current_context, testing, workflow
 from osprotocol._runtime.adapters import about
-from osprotocol._runtime.marks import subject_of
+from osprotocol._runtime.subjects import subject_of
 from osprotocol.agents import Ask
 from osprotocol.agents._decisions import decide
 from osprotocol.agents._hosted import as_step, label_of

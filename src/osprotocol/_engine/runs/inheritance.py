@@ -9,9 +9,9 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.interruptions import entries_for
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.interruptions import entries_for
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import ACCEPTED, KEY, PATCH, RUN
 from osprotocol._store import messages
 from osprotocol._store.transaction import LogRow, Transaction

@@ -11,9 +11,9 @@ from osprotocol._lifecycle.eligibility import VoterSlot, voter_slot_of
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import hosted_after
 from osprotocol._store import decisions
 from osprotocol._store.directory import eligibility_of

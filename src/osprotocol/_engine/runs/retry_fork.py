@@ -13,9 +13,9 @@ from osprotocol._lifecycle.policy import with_starters, with_timeout_of
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.compat.old_journals import counts_draws
-from osprotocol._runtime.records import Previous
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.records import Previous
 from osprotocol._store import decisions
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction

@@ -24,7 +24,7 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.labels import NO_LABELS, RunLabels
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
 from osprotocol._lifecycle.state import DELETE_EVERY_US, OWN_LIMIT, Event, RunState
-from osprotocol._runtime.records import Previous
+from osprotocol._runtime.replay.records import Previous
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
 from osprotocol._store.reader_pool import ReaderPool

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._definition.parameter_names import ParameterNames
 from osprotocol._runtime.calls.arguments import Arguments, count_in, is_argument_in, part_of
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Fingerprint, Passing
 from osprotocol._values.identity.content import as_json
 

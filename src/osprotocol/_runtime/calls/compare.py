@@ -31,8 +31,8 @@ from osprotocol._runtime.calls.mismatch import (
 )
 from osprotocol._runtime.calls.run_inputs import is_same_input
 from osprotocol._runtime.calls.suspects import runs_of_other_code, suspects
-from osprotocol._runtime.records import Recorded, ReusableRecords
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded, ReusableRecords
 from osprotocol._runtime.stored.fingerprints import parse_fingerprint
 from osprotocol._values.json import digest as digest_of
 from osprotocol.errors import InvalidValueError

@@ -18,9 +18,9 @@ from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
 from osprotocol._runtime.calls.scope import Scope, cells_of
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
 from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_names, without_spelling
-from osprotocol._runtime.records import Recorded, describe
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded, describe
 from osprotocol._runtime.stored.fingerprints import (
     Fingerprint,
     IdentityDigests,

@@ -13,10 +13,10 @@ from contextvars import ContextVar
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.compat.old_journals import counts_draws, has_room_for_draws
-from osprotocol._runtime.marks import short_digest
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import UNSURE_DRAWS
+from osprotocol._runtime.subjects import short_digest
 
 _seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
 """The sum of the digests of the draws that the code of this task has seen."""

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import OperationCall
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.summaries import Accepts
 from osprotocol._values.json import decode
 from osprotocol.errors import _prices

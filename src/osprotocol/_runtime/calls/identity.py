@@ -19,7 +19,7 @@ from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.calls.scope import Scope
 from osprotocol._runtime.calls.surroundings import Surroundings, bytecode_words
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests, IdentityFlags, format_fingerprint
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.workflow import StepDefinition

@@ -10,7 +10,7 @@ from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
 from osprotocol._runtime.calls.identity import Likeness
 from osprotocol._runtime.failures import text_of
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import CRASH, RENAME
 from osprotocol._values.json import encode
 from osprotocol._values.large import needs_loading

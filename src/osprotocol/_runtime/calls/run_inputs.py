@@ -7,7 +7,7 @@ from typing import Any
 
 from osprotocol._runtime.calls.arguments import arguments_digest
 from osprotocol._runtime.compat import first_release
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import ARGUMENTS_LENGTH, Fingerprint, IdentityDigests, format_fingerprint
 from osprotocol._values.annex import without_annex
 from osprotocol._values.identity.content import Content, as_json

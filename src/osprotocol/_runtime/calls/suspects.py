@@ -15,7 +15,7 @@ from osprotocol._runtime.calls.mismatch import (
     NEW_ID,
     Match,
 )
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
 _ID_START, _ID_END = 8, 6

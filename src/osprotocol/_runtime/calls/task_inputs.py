@@ -8,7 +8,7 @@ from typing import Any
 
 from osprotocol._definition.call_parameters import POSITIONAL
 from osprotocol._runtime.calls.by_name import digests_of, names_with
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Passing
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.provenance import KEYS, Layout, provenance_of

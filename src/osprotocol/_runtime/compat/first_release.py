@@ -14,8 +14,8 @@ from osprotocol._compat import RETRY_DEFAULTS
 from osprotocol._lifecycle import policy
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.compat.old_digests import arguments_digest
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._values.annex import without_annex
 from osprotocol.errors import ApprovalRejectedError, ChildFailedError, InputExpiredError, StepFailedError
 from osprotocol.protocol.retry import Retry

@@ -5,8 +5,8 @@ from __future__ import annotations
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedDraws
 from osprotocol._values.json import decode
 

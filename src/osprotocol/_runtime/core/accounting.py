@@ -16,9 +16,9 @@ from osprotocol._runtime.compat.old_journals import is_answer_passed
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.scheduler import Scheduler
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import UnreadAnswer
 

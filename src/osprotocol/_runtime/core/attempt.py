@@ -37,10 +37,10 @@ from osprotocol._runtime.core.pools.threads import StepThreads
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.interruptions import EXCUSED, Crash
-from osprotocol._runtime.records import Previous
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.interruptions import EXCUSED, Crash
+from osprotocol._runtime.replay.records import Previous
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import Cleanup, OldCode

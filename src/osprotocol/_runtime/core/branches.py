@@ -18,7 +18,7 @@ from osprotocol._runtime.core.cleanup import (
     is_before_finally,
     is_in_cleanup,
 )
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import Twin
 

@@ -30,7 +30,7 @@ from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.hosting.lineage import lineage, tracing_tasks
 from osprotocol._runtime.hosting.numbering import Numbering, subject_of_next
 from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError

@@ -22,8 +22,8 @@ from osprotocol._foundation.tasks import is_eager
 from osprotocol._runtime.calls.describe import Scope
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import hosted_code
-from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.subjects import short_digest, subject_of
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of

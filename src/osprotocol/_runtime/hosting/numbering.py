@@ -19,10 +19,10 @@ from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.hosting.lineage import Lineage, lineage
 from osprotocol._runtime.hosting.stored import Stored
 from osprotocol._runtime.hosting.twins import MixedUpError, Twins
-from osprotocol._runtime.marks import Subject, short_digest, subject_of
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import Twin
 from osprotocol._runtime.stored.markers import AdapterPath
+from osprotocol._runtime.subjects import Subject, short_digest, subject_of
 from osprotocol.workflow import Workflow, step_definition
 
 _NUMBER_BYTES = 5

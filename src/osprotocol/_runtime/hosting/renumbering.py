@@ -12,7 +12,7 @@ from osprotocol._lifecycle.positions import group_of
 from osprotocol._runtime.calls.compare import is_edit_of
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.markers import Swap
 
 

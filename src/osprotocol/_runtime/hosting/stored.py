@@ -8,10 +8,10 @@ from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.positions import furthest
 from osprotocol._runtime.compat import old_journals
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.marks import TwinIndex, index_twins
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.stored.fingerprints import Twin
 from osprotocol._runtime.stored.markers import HostedJob, Swap
+from osprotocol._runtime.subjects import TwinIndex, index_twins
 
 
 class Stored:

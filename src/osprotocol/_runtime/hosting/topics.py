@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._runtime.calls.describe import BLURRED
 from osprotocol._runtime.core.attempt import executing_attempt
-from osprotocol._runtime.marks import Subject, short_digest, subject_of
+from osprotocol._runtime.subjects import Subject, short_digest, subject_of
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 

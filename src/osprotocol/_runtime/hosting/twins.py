@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import count
 
 from osprotocol._runtime.hosting.lineage import Lineage
-from osprotocol._runtime.marks import Subject
 from osprotocol._runtime.stored.fingerprints import Twin
+from osprotocol._runtime.subjects import Subject
 
 
 class MixedUpError(Exception):

@@ -25,7 +25,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.requests import RequestCall, ask
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.changes import conversions_between, summary

@@ -10,7 +10,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode

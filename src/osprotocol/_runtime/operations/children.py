@@ -32,7 +32,7 @@ from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome, take_reusable
 from osprotocol._runtime.operations.run_call import RunCall, has_input
-from osprotocol._runtime.records import Previous, Recorded, is_decided
+from osprotocol._runtime.replay.records import Previous, Recorded, is_decided
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.reader import last_successor

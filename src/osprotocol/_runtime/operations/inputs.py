@@ -28,7 +28,7 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.changed_types import check_type
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.requests import RequestCall, ask
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import RUN
 from osprotocol._store import messages
 from osprotocol._store.transaction import Transaction

@@ -17,7 +17,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.operations.changed_types import check_type, warn_of_renamed_keys
 from osprotocol._runtime.operations.lookups import fetch_now, fetched
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import ACCEPTED
 from osprotocol._values.large import expanded, has_large_value

@@ -24,7 +24,7 @@ from osprotocol._runtime.operations.chapters import reuse_request
 from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.matching import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.request_wait import RequestWait, newest_in_state, read_newest
-from osprotocol._runtime.records import Recorded, describe
+from osprotocol._runtime.replay.records import Recorded, describe
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
 from osprotocol._store import decisions

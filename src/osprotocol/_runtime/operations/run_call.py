@@ -18,7 +18,7 @@ from osprotocol._runtime.calls.describe import (
 )
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.spans import parent_here
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, Passing, with_details
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import read_input

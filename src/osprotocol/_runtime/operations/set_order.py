@@ -11,7 +11,7 @@ from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.run_call import has_input
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.fingerprints import Fingerprint, format_fingerprint
 from osprotocol._values.annex import without_annex

@@ -17,7 +17,7 @@ from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.run_call import RunCall, has_input
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.serialization.codec import Codec

@@ -10,7 +10,7 @@ from osprotocol._runtime.calls.describe import Arguments, DescribedStep, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
 from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES

@@ -16,7 +16,7 @@ from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_retries import finish_retry_delay
 from osprotocol._runtime.operations.step_start import start_entry
 from osprotocol._runtime.operations.transactional import has_receipt_key
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import POSTPONED
 from osprotocol.protocol.events import STEPS_RUNNING
 

@@ -27,8 +27,8 @@ from osprotocol._runtime.operations.step_reuse import reuse_earlier_work
 from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
 from osprotocol._runtime.operations.step_try import Ending, Try
 from osprotocol._runtime.operations.transactional import add_receipt
-from osprotocol._runtime.records import CUT_OFF, Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
+from osprotocol._runtime.replay.records import CUT_OFF, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._values.json import decode, encode

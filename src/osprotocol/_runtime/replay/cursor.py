@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from osprotocol._lifecycle.positions import is_beside
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded
 
 
 class ReplayCursor:

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable, Sequence, Set
 
 from osprotocol._lifecycle.positions import behind, furthest, host_of, is_past
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.interruptions import Crash
-from osprotocol._runtime.marks import TwinIndex, index_twins
-from osprotocol._runtime.records import Recorded, ReusableRecords
+from osprotocol._runtime.replay.interruptions import Crash
 from osprotocol._runtime.replay.marker_index import MarkerIndex
+from osprotocol._runtime.replay.records import Recorded, ReusableRecords
 from osprotocol._runtime.replay.summaries import Accepts, DeliveredCancel, EventCounts, TimerShifts
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import OldCode, UnreadAnswer, is_marker, parse_marker
+from osprotocol._runtime.subjects import TwinIndex, index_twins
 from osprotocol._values.json import decode
 
 

@@ -9,10 +9,9 @@ from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STOPPED_WORK
 from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.interruptions import calls_in, crash_at
-from osprotocol._runtime.marks import index_twins
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.interruptions import calls_in, crash_at
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.summaries import Accept, DeliveredCancel
 from osprotocol._runtime.stored.events import (
     ACCEPTED,
@@ -30,6 +29,7 @@ from osprotocol._runtime.stored.events import (
     TIMER_SHIFTS,
     set_aside_by,
 )
+from osprotocol._runtime.subjects import index_twins
 from osprotocol._store.published import PUBLISHED
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import has_large_value, placeholder_in

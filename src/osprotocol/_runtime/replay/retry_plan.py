@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import after, behind, furthest, host_of, is_past, repeated
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import UnreadAnswer
 

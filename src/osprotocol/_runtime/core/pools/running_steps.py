@@ -24,7 +24,7 @@ from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.map_progress import Progress
 from osprotocol._runtime.core.pools.parts import LiveParts, StepParts
 from osprotocol._runtime.core.pools.slots import Slots
-from osprotocol._runtime.interruptions import RunningCall, digest_for
+from osprotocol._runtime.replay.interruptions import RunningCall, digest_for
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation, Transaction

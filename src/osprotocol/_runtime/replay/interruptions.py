@@ -13,7 +13,7 @@ from osprotocol._definition.code_version import version_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind, groups_around
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import _prices
 from osprotocol.protocol.events import STEPS_RUNNING
