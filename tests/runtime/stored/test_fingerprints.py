@@ -1,0 +1,59 @@
+import pytest
+
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.stored.fingerprints import (
+    CallDetails,
+    Fingerprint,
+    IdentityDigests,
+    IdentityFlags,
+    Passing,
+    Twin,
+    format_fingerprint,
+    pack_parts,
+    parse_details,
+    parse_fingerprint,
+    unpack_parts,
+    with_details,
+)
+
+ALL = "0123456789abcdef"
+FLAGS = IdentityFlags(is_opaque=True, has_iterators=True)
+FINGERPRINTS = {
+    ALL: Fingerprint(ALL),
+    f"{ALL}~": Fingerprint(ALL, identity=IdentityDigests()),
+    f"{ALL}aaaaa111111~k/s": Fingerprint(ALL, "aaaaa111111", IdentityDigests("k", "s")),
+    f"{ALL}~//t////oi/p": Fingerprint(ALL, identity=IdentityDigests(text="t", flags=FLAGS, private="p")),
+    f"{ALL}aaaaa111111.r": Fingerprint(ALL, "aaaaa111111", rules="r"),
+    f"{ALL}~/": Fingerprint(ALL, identity=IdentityDigests(), start_key=""),
+    f"{ALL}~k/key": Fingerprint(ALL, identity=IdentityDigests("k"), start_key="key"),
+}
+DETAILS = {
+    "": CallDetails(),
+    "@(": CallDetails({}),
+    "@(lost": CallDetails({"lost": Passing()}),
+    "@(order currency=@#b1c8": CallDetails({"order": Passing(), "currency": Passing(is_keyword=True)}, draws="b1c8"),
+    "@(order:1f0c@lost@#?": CallDetails({"order": Passing(digest="1f0c")}, lost_race=True, draws="?"),
+    "@k,1+,t,n,b,1,,,2": CallDetails(twins=(Twin("k", "1+", "t", "n", "b", "1", "", "", "2"),)),
+}
+
+
+@pytest.mark.parametrize("text", FINGERPRINTS)
+def test_a_fingerprint_has_its_stored_spelling(text):
+    fields = FINGERPRINTS[text]
+    assert (format_fingerprint(fields), parse_fingerprint(text, fields.start_key is not None)) == (text, fields)
+
+
+@pytest.mark.parametrize("text", DETAILS)
+def test_details_have_their_stored_spelling(text):
+    assert (with_details(ALL, DETAILS[text]), parse_details(text)) == (ALL + text, DETAILS[text])
+
+
+def test_parts_are_found_by_their_paths():
+    parts = {"bbbbb": "222222", "aaaaa": "111111"}
+    assert unpack_parts(pack_parts(parts.items())) == parts
+
+
+def test_a_record_passes_on_details_that_it_does_not_know():
+    stored = f"{ALL}~@unknown@lost"
+    record = Recorded("step", "pay", stored)
+    assert (record.digest, record.details.lost_race, record.stored_digest) == (f"{ALL}~", True, stored)
