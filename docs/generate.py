@@ -11,7 +11,6 @@ import sys
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import get_args
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
@@ -19,7 +18,6 @@ sys.path.insert(0, str(ROOT))
 from docs import blocking_types, cli_reference, event_reference, http_reference, limit_reference, python_reference  # noqa: E402
 from osprotocol._engine.engine import EmbeddedEngine  # noqa: E402
 from osprotocol._http.engine import HttpEngine  # noqa: E402
-from osprotocol._runtime.core.phases import TRANSITIONS, Trigger  # noqa: E402
 from osprotocol.errors import OSProtocolError  # noqa: E402
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus  # noqa: E402
 from tests.lab import guarantees  # noqa: E402
@@ -86,13 +84,6 @@ def diagram() -> str:
     return "\n".join([*lines, "```"]) + "\n"
 
 
-def phases() -> str:
-    """The transitions of an attempt."""
-    triggers = get_args(Trigger)
-    rows = [[f"**{phase}**", *(targets.get(one, "") for one in triggers)] for phase, targets in TRANSITIONS.items()]
-    return table(["", *(f"`{one}`" for one in triggers)], rows)
-
-
 def errors() -> str:
     """Every error: code, HTTP status, class, meaning, and what it says."""
     rows = []
@@ -125,7 +116,6 @@ def engines() -> str:
 PARTS: dict[str, Callable[[], str]] = {
     "people": actions,
     "diagram": diagram,
-    "phases": phases,
     "engines": engines,
     "errors": errors,
     **{name: partial(str, text) for name, text in http_reference.parts().items()},
@@ -147,7 +137,7 @@ def generated(text: str) -> str:
 
 def documents() -> list[Path]:
     """The documents that have generated parts."""
-    pages = sorted([ROOT / "ARCHITECTURE.md", *ROOT.glob("docs/*.md"), *ROOT.glob("docs/http/*.md")])
+    pages = sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("docs/http/*.md")])
     return [path for path in pages if _PART.search(path.read_text(encoding="utf-8"))]
 
 

@@ -83,4 +83,5 @@
     - comparison.md
     - design.md
     - architecture.md
+    - storage-format.md
     - contributing.md

@@ -21,7 +21,7 @@ _FILES = "repository"
 _UNSEARCHED = "---\nsearch:\n  exclude: true\n---\n\n"
 UNLISTED = ("upgrading-from-0.1.md",)
 """Pages that only links lead to."""
-_UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md")
+_UNSEARCHED_PAGES = (*UNLISTED, "architecture.md", "changelog.md", "contributing.md", "storage-format.md")
 _FOR_CONTRIBUTORS = re.compile(r"(src|tests)/.*\.md")
 _MARKED_FENCE = re.compile(r"^<!-- (?:file: (?P<file>\S+)|continues) -->\n```\w+$", re.MULTILINE)
 _FENCE = re.compile(r"(^ *```.*?^ *```$)", re.MULTILINE | re.DOTALL)

@@ -9,6 +9,11 @@ agents/pydantic-ai.md#approvals: agents/state.md#tool-approval
 agents/pydantic-ai.md#replay-retries-and-limitations: agents/pydantic-ai.md#what-runs-again-on-replay
 agents/state.md#how-the-adapters-are-tested: reference/agents.md#how-the-adapters-are-tested
 agents/state.md#new-releases-of-a-framework: reference/agents.md#new-releases-of-a-framework
+architecture.md#add-a-start-option: contributing.md#add-a-start-option
+architecture.md#add-an-action: contributing.md#add-an-action
+architecture.md#avoid-a-round-trip-for-each-run: contributing.md#avoid-a-round-trip-for-each-run
+architecture.md#is-this-the-same-call: architecture.md#replay-and-matching
+architecture.md#marks-in-stored-data: storage-format.md
 celery.md#code-that-uses-celerys-internals: celery.md#celery-features-that-osprotocol-lacks
 celery.md#run-and-monitor-workers: reference/celery.md#run-and-monitor-workers
 celery.md#start-and-combine-tasks: celery.md#replace-apply_async-and-asyncresult

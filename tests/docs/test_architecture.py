@@ -1,11 +1,16 @@
-"""ARCHITECTURE.md and the tree agree."""
+"""The pages for contributors and the tree agree."""
 
 import re
 from pathlib import Path
+from typing import get_args
+
+from osprotocol._runtime.stored.markers import Marker
 
 ROOT = Path(__file__).resolve().parents[2]
 SRC = ROOT / "src" / "osprotocol"
 TEXT = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
+FORMAT = (ROOT / "docs/storage-format.md").read_text(encoding="utf-8")
+OTHERS = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "CONTRIBUTING.md", SRC / "celery/README.md"))
 
 
 def packages(pattern):
@@ -22,6 +27,22 @@ def test_every_subpackage_is_named():
 
 
 def test_every_path_that_is_named_exists():
-    paths = re.findall(r"`([\w/]+(?:\.py|\.sql|/))`", TEXT)
+    paths = re.findall(r"`([\w/]+(?:\.py|\.sql|/))`", TEXT + FORMAT + OTHERS)
     assert paths
     assert [path for path in paths if not (SRC / path).exists() and not (ROOT / path).exists()] == []
+
+
+def test_every_name_is_in_the_file_that_is_named_with_it():
+    pairs = re.findall(r"`(\w+)` in `(_[\w/]+\.\w+)`", TEXT + FORMAT + OTHERS)
+    assert pairs
+    assert [(name, path) for name, path in pairs if name not in (SRC / path).read_text(encoding="utf-8")] == []
+
+
+def test_every_marker_is_listed():
+    assert [kind for kind in get_args(Marker) if f"| `{kind.__name__}` |" not in FORMAT] == []
+
+
+def test_the_list_of_marks_is_closed():
+    """A new fact gets a column, a named field or a marker."""
+    rows = [line for line in FORMAT.partition("## Fingerprints")[2].splitlines() if line.startswith("| ")]
+    assert len(rows) == 78
