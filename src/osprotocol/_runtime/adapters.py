@@ -24,6 +24,7 @@ from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import TOPIC, Arguments, Scope
 from osprotocol._runtime.closures import Variables, VariableSearch
+from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try, has_only_verdicts_after
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.core.pools.running_steps import RunningStep
@@ -52,7 +53,7 @@ _GONE = "the run no longer runs here"
 _STEP_ORIGIN = "osprotocol.agents._hosted", "as_step.<locals>.run"
 """The module and name of the function of every adapter's step. Stored digests cover them, so they never change."""
 _SKIPPED_ANSWER = SKIPPED_ANSWER, None
-"""The name and digest of that accept."""
+"""The name and digest under which a person accepts a skipped answer."""
 
 # ---------------------------------------------------------------------- the run
 
@@ -103,20 +104,9 @@ class WorkflowRun:
         """Yield the operations that have a position in the journal."""
         return _past(self._attempt, self._attempt.history.recorded.values())
 
-    def last_replayed(self) -> PastOperation | None:
-        """Return the operation whose outcome was replayed last."""
-        return _past_or_none(self._attempt, self._attempt.cursor.last_delivered)
-
     def reusable_approvals(self) -> Iterator[PastOperation]:
         """Yield the approvals that a retry has set aside, and may still reuse."""
         return _past(self._attempt, self._attempt.history.reusable.with_name("request", "approval"))
-
-    def earlier_tries(self, running: AgentStep) -> list[PastOperation]:
-        """Return the steps that earlier passes began with the idempotency key of a running one."""
-        history = self._attempt.history
-        records = (history.recorded.get(running.position), *history.interrupted.values(), *history.displaced.values())
-        begun = _past(self._attempt, filter(None, records))
-        return [earlier for earlier in begun if earlier.idempotency_key == running.idempotency_key]
 
     def lookahead(self) -> Callable[[], Upcoming] | None:
         """Return a function that looks ahead in the caller's branch; None in hosted code, which has no order."""
@@ -133,13 +123,20 @@ class WorkflowRun:
 
         return look
 
-    def has_call_records(self) -> bool:
-        """Return whether the journal has the full record of any tool call."""
-        return any(self._attempt.history.markers.of(ToolCall))
+    def has_lone_verdicts(self) -> bool:
+        """Return whether an earlier pass has left a record that is only a verdict."""
+        return self.local(LoneVerdicts).exist_in(self._attempt.history)
 
-    def has_verdict_records(self) -> bool:
-        """Return whether it has a record that is only a verdict."""
-        return any(self._attempt.history.markers.of(Verdict))
+    def is_passed_by_release(self) -> bool:
+        """Return whether release 0.3.0 went on from here. It left no trace of a call that a guard blocked."""
+        if not self.has_more_to_replay:
+            return False
+        last = self._attempt.cursor.last_delivered
+        return has_only_verdicts_after(self._attempt.history, last, self.local(LoneVerdicts))
+
+    def is_begun_by_release(self, running: AgentStep) -> bool:
+        """Return whether a release up to 0.3.0 began a step. It gave the step's key to all calls, and recorded none."""
+        return has_old_try(self._attempt.history, running.position, running.idempotency_key, self.key_prefix)
 
     def local(self, kind: type[T]) -> T:
         """Return this pass's instance of a class in which an adapter keeps its state."""

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from typing import Any, NamedTuple
 
-from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.adapters import (
     CallStorage,
     digest_of_arguments,
@@ -19,7 +18,7 @@ from osprotocol._runtime.adapters import (
     workflow_run,
 )
 from osprotocol._values.json import encode
-from osprotocol.agents._hosted import agent_step, key_prefix, this_run
+from osprotocol.agents._hosted import agent_step, key_prefix
 
 BLOCKED = "A guard blocked the call. It was not executed."
 
@@ -30,13 +29,6 @@ class Call(NamedTuple):
     id: str
     tool: str
     arguments: Any
-
-
-class _LoneVerdicts:
-    """Whether the journal had records that are only verdicts when this pass first asked."""
-
-    def __init__(self) -> None:
-        self.exist = this_run().has_verdict_records()
 
 
 class CallRecord:
@@ -190,14 +182,4 @@ class Response:
 def has_lone_verdicts() -> bool:
     """Whether an earlier pass has left a record that is only a verdict."""
     run = workflow_run()
-    return run is not None and run.local(_LoneVerdicts).exist
-
-
-def is_passed_by_release() -> bool:
-    """Whether release 0.3.0 went on from here. It left no trace of a call that a guard blocked."""
-    run = workflow_run()
-    if run is None or not run.has_more_to_replay:
-        return False
-    last = run.last_replayed()
-    follows_old_step = last is not None and last.kind == "step" and last.format < SAFE_RECOVERY
-    return follows_old_step and has_lone_verdicts() and not run.has_call_records()
+    return run is not None and run.has_lone_verdicts()

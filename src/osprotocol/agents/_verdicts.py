@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._runtime.adapters import PastOperation, current_host, digest_of_arguments, workflow_run
 from osprotocol._values.json import encode
-from osprotocol.agents._calls import CallRecord, is_passed_by_release
+from osprotocol.agents._calls import CallRecord
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.protocol.approval import ApprovalConfig
 
@@ -130,12 +130,14 @@ class Verdict:
 
     def _inferred(self) -> Allow | Ask | Deny:
         """Return the rule that the journal proves, or else the current one."""
+        assert self._run is not None
         history, current = self._history(self.arguments), self._current
         if (asked := history.question_about(self.tool, self.arguments)) is not None:
             self._is_inferred = True
             self.is_from_release = any(one.kind == "request" and one.has_outcome for one in history.questions)
             return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
-        if isinstance(current, Allow) and self._form and not history.is_over and is_passed_by_release():
+        is_about_to_run = isinstance(current, Allow) and self._form and not history.is_over
+        if is_about_to_run and self._run.is_passed_by_release():
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
         return Allow() if history.has_begun and not history.questions else current
 

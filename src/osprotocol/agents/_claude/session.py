@@ -22,7 +22,6 @@ from claude_agent_sdk import (
 )
 from claude_agent_sdk.types import DeferredToolUse
 
-from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._claude.calls import Calls, with_call_ids
@@ -120,7 +119,8 @@ class Turn:
         record = CallRecord.in_step(name, None, "session", None)
         is_repeated = bool(record.fields)
         if not is_repeated:
-            record.update(shares_key=_is_from_release(step) and not (self.past and self.past[-1].has_failed))
+            follows_failure = self.past and self.past[-1].has_failed
+            record.update(shares_key=this_run().is_begun_by_release(step) and not follows_failure)
         if self.failure is not None:
             raise self.failure
         if record.fields["shares_key"]:
@@ -132,11 +132,6 @@ class Turn:
 
 def _is_users_prompt(entry: Any) -> bool:
     return is_prompt(entry) and entry["message"]["content"] != CONTINUE
-
-
-def _is_from_release(step: AgentStep) -> bool:
-    """Whether a release up to 0.3.0 has begun a step. It gave the step's key to all calls, and recorded none."""
-    return any(earlier.format < SAFE_RECOVERY for earlier in this_run().earlier_tries(step))
 
 
 class _Session:
