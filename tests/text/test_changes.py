@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol._text.changes import changes_between, summary
+from osprotocol._text.changes import changes_between, conversions_between, summary
 from osprotocol._text.facts import totals_of
 from osprotocol._values.serialization.codec import Codec
 
@@ -47,3 +47,11 @@ def test_totals_are_exact_and_by_currency() -> None:
     amounts = [(0.1, "EUR"), ("0.20", "EUR"), (10**29, "USD"), (1, "USD")]
     values = [*({"amount": amount, "currency": code} for amount, code in amounts), {"amount": "many"}, None]
     assert totals_of(values, ".") == [("0.30 EUR", 2), (f"{10**29 + 1:,} USD", 2)]
+
+
+def test_a_default_of_null_is_no_conversion() -> None:
+    assert conversions_between({}, {"note": None}, {}) == []
+
+
+def test_a_text_that_reads_like_an_absent_field_is_a_value() -> None:
+    assert len(conversions_between({"note": "(not set)"}, {"note": None}, {})) == 1

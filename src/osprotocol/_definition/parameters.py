@@ -16,6 +16,7 @@ from osprotocol._values.annex import Annexed, annex_of, has_annex, notes_in, wit
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import digest, encode
+from osprotocol._values.problems import unknown_fields
 from osprotocol._values.schemas.durations import with_iso_durations
 from osprotocol._values.schemas.reader import branches, child_branches, properties_of
 from osprotocol._values.serialization.binary import with_any_bytes
@@ -27,7 +28,6 @@ from osprotocol._values.serialization.roundtrip import Loss, is_same
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"
-_UNKNOWN_FIELD = "Extra inputs are not permitted"
 
 Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 """The positional and keyword arguments of a call."""
@@ -115,7 +115,7 @@ class Parameters:
 
     def has_unknown(self, error: InvalidValueError) -> bool:
         """Return whether an input was rejected for an argument that has no parameter."""
-        return any(message == _UNKNOWN_FIELD and path.count(".") == 1 for path, message in error.problems)
+        return any(path.count(".") == 1 for path in unknown_fields(error))
 
     def as_loaded(self, arguments: Arguments) -> tuple[Codec[Any], dict[str, Any]]:
         """Return the codec of the input, and the object of named fields that it has loaded for these arguments."""
@@ -131,7 +131,7 @@ class Parameters:
         Returns None if `error` has other problems too, or if a parameter has no argument: it may have been renamed.
         """
         stored = from_json(data)
-        unknown = {path for path, message in error.problems if message == _UNKNOWN_FIELD}
+        unknown = unknown_fields(error)
         if not isinstance(stored, dict) or len(unknown) < len(error.problems):
             return None
         removed = {f"$.{name}": stored.pop(name) for name in list(stored) if f"$.{name}" in unknown}

@@ -24,8 +24,6 @@ _VALUE_CHARACTERS: Final = 60
 _CONTEXT_CHARACTERS: Final = 15
 
 Path = tuple[str | int, ...]
-_NOT_SET = "(not set)"
-_NONE = "(none)"
 
 
 class FieldChange(NamedTuple):
@@ -34,6 +32,8 @@ class FieldChange(NamedTuple):
     field: str
     old: str
     new: str
+    adds_null: bool = False
+    """Whether the field was absent, and is null now."""
 
     def __str__(self) -> str:
         return f"{self.field} changed" if self.old == self.new else f"{self.field}: {self.old} → {self.new}"
@@ -53,12 +53,9 @@ def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -
     old, new = (redact(value, fully=True, schema=schema) for value in (before, after))
     found = []
     for old_path, new_path in _differences(before, after, (), ()):
-        found.append(
-            FieldChange(
-                _name(new_path or old_path or ()),
-                *_truncate(_text_at(old, old_path, schema), _text_at(new, new_path, schema)),
-            )
-        )
+        texts = _truncate(_text_at(old, old_path, schema), _text_at(new, new_path, schema))
+        path = new_path or old_path or ()
+        found.append(FieldChange(_name(path), *texts, adds_null=old_path is None and _is_null_at(new, path)))
     return sorted(found, key=lambda change: not is_amount(change.field))
 
 
@@ -69,7 +66,7 @@ def conversions_between(approved: Any, read: Any, schema: Mapping[str, Any]) -> 
         for parse in (Decimal, datetime.fromisoformat):
             with suppress(ArithmeticError, ValueError):
                 return parse(change.old) == parse(change.new)
-        return change.old == PENDING or (change.old, change.new) == (_NOT_SET, _NONE)
+        return change.old == PENDING or change.adds_null
 
     changes = changes_between(_normalized(approved, schema, ()), _normalized(read, schema, ()), schema)
     return [change for change in changes if not is_expected(change)]
@@ -120,10 +117,19 @@ def _name(path: Path) -> str:
     return " ".join(redact_text(name).split())[: 2 * _VALUE_CHARACTERS] or "Value"
 
 
+def _is_null_at(redacted: Any, path: Path) -> bool:
+    try:
+        for part in path:
+            redacted = redacted[part]
+    except (LookupError, TypeError):  # it is inside a secret
+        return False
+    return redacted is None
+
+
 def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) -> str:
     """Return a part of a redacted value as text."""
     if path is None:
-        return _NOT_SET
+        return "(not set)"
     holder = None
     for part in path:
         if not isinstance(value, dict | list) or (isinstance(value, dict) and part not in value):
@@ -134,7 +140,7 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
         return money
     value = described(value)
     if value is None or isinstance(value, bool):
-        return _NONE if value is None else "Yes" if value else "No"
+        return "(none)" if value is None else "Yes" if value else "No"
     if number := number_text(name, value, None):
         return number
     if isinstance(value, str) and any(DECIMAL in one for one in schemas_at(schema or {}, path)):

@@ -9,6 +9,7 @@ from pydantic import BaseModel, SecretBytes, SecretStr, ValidationError
 
 from osprotocol._foundation import limits
 from osprotocol._values.inspection.kinds import parts_of
+from osprotocol.errors import InvalidValueError
 
 Problems = tuple[tuple[str, str], ...]
 
@@ -24,6 +25,14 @@ def is_beyond_json(message: str) -> bool:
 def problems_of(error: ValidationError) -> Problems:
     """Pydantic's complaints as (path, message) pairs."""
     return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False, include_context=False))
+
+
+def unknown_fields(error: InvalidValueError) -> set[str]:
+    """The paths of the fields that a `Codec` has rejected because their type does not declare them."""
+    cause = error.__context__  # `raise ... from None` only hides it
+    if not isinstance(cause, ValidationError):
+        return set()
+    return {path_of(item["loc"]) for item in cause.errors() if item["type"] == "extra_forbidden"}
 
 
 def path_of(location: tuple[int | str, ...]) -> str:

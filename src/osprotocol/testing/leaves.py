@@ -18,6 +18,12 @@ _SHOWN_CHARACTERS = 160
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
 
 
+class _Summary(str):
+    """The text of a leaf that stands for a whole container or object."""
+
+    __slots__ = ()
+
+
 def leaves_of(value: Any, *, is_ordered: bool = True) -> Leaves:
     """The leaves of a value. Unless it `is_ordered`, the order of items and of the lines of a text does not count."""
     leaves: Leaves = {}
@@ -35,13 +41,13 @@ def _add(leaves: Leaves, path: str, value: Any, is_ordered: bool, above: tuple[i
         leaves[path] = hex(value) if type(value) is int and value.bit_length() > 4_096 else repr(value)
         leaves[f"{path} (type)"] = name
     elif kind in ("array", "buffer"):
-        leaves[path] = f"a {name} with the digest {arguments_digest((value,), {})}"
+        leaves[path] = _Summary(f"a {name} with the digest {arguments_digest((value,), {})}")
         leaves[f"{path} (shape)"] = str(value.shape if hasattr(value, "shape") else len(value))
     elif kind not in ("sequence", "set", "mapping", "record") or id(value) in above or len(above) > _DEEPEST:
-        leaves[path] = f"a {name}"
+        leaves[path] = _Summary(f"a {name}")
     else:
         parts = list(parts_of(value))
-        leaves[path] = f"a {name}" if kind == "record" else f"a {name} of {len(parts)}"
+        leaves[path] = _Summary(f"a {name}" if kind == "record" else f"a {name} of {len(parts)}")
         if len(leaves) + len(parts) > _MOST_LEAVES and is_ordered:
             leaves[f"{path} (content)"] = f"the digest {arguments_digest((value,), {})}"
             return
@@ -67,7 +73,7 @@ def _order(value: Any, above: tuple[int, ...]) -> list[tuple[str, str]]:
 
 def outline_of(leaves: Leaves) -> Leaves:
     """The root of a value, and the types and sizes of its containers, without their atoms."""
-    return {path: text for path, text in leaves.items() if not path or text.startswith("a ")}
+    return {path: text for path, text in leaves.items() if not path or isinstance(text, _Summary)}
 
 
 def first_difference(one: Leaves, other: Leaves) -> str | None:

@@ -83,7 +83,7 @@ async def test_a_message_names_the_change_and_no_secret() -> None:
         await run.approve(value={**payload, "amount": 95_000, "password": "new-one"}, by="bo")
         letter = await letter_of(it)
         assert letter.subject == "Pay 500? (changed: Amount: 500 → 95000; Password changed)"
-        assert letter.paragraphs == ("Pay 500?\n\nChanged: Amount: 500 → 95000; Password changed",)
+        assert tuple(map(str, letter.paragraphs)) == ("Pay 500?\n\nChanged: Amount: 500 → 95000; Password changed",)
 
 
 async def slack_message_of(it: Office, run: Any) -> Message:

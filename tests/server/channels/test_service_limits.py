@@ -12,7 +12,7 @@ from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.apprise import AppriseSender
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.channels.messages import Listing, NotificationMessage
+from osprotocol.server.channels.messages import Listing, NotificationMessage, Prompt
 from tests.notifying import office
 from tests.receiving import Receiving
 from tests.server.channels.test_channels import LINK, settings
@@ -49,7 +49,7 @@ def test_a_digest_loses_whole_items(posted: list[Any]) -> None:
 
 
 def test_what_approvers_changed_outlasts_the_question(posted: list[Any]) -> None:
-    message = NotificationMessage("Pay?", ("x" * 2_000 + "\n\nChanged: amount",), LINK, "Look", (), 0)
+    message = NotificationMessage("Pay?", (Prompt("x" * 2_000, "amount"),), LINK, "Look", (), 0)
     AppriseSender(settings(DISCORD, "chat")).send("", message)
     assert "…\n\nChanged: amount" in posted[0]["content"]
 

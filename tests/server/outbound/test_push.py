@@ -57,7 +57,7 @@ async def test_a_push_service_learns_who_sends_and_not_what() -> None:
     assert claims == {"aud": f"http://127.0.0.1:{service.port}", "exp": 43_200, "sub": "https://runs.example"}
 
 
-@pytest.mark.parametrize(("status", "is_gone"), [(404, True), (410, True), (500, False)])
+@pytest.mark.parametrize(("status", "is_gone"), [(404, True), (410, True), (500, False), (302, False)])
 async def test_a_browser_that_wants_no_more_is_gone(status: int, is_gone: bool) -> None:
     """Services say that in two ways."""
     async with Receiving(status) as service:

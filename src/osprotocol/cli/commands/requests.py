@@ -193,12 +193,14 @@ async def _with_same_mismatch(client: Client, request: Request) -> list[Request]
 
 
 def _mismatch_of(request: Request) -> tuple[object, ...] | None:
+    from osprotocol._runtime.stored.events import CRASH, RENAME, SKIPPED_ANSWER  # only --alike needs the runtime
+
     details = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
     if details.get("reason") != "mismatch":
         return None
     if "edit" in details:
         return request.workflow, details["edit"]
-    if details.get("accept", {}).get("name", "").startswith("osprotocol "):  # it is not about one call
+    if details.get("accept", {}).get("name") in (CRASH, RENAME, SKIPPED_ANSWER):  # it is not about one call
         return request.workflow, details.get("recorded"), details.get("asked")
     return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 

@@ -28,7 +28,6 @@ from osprotocol.protocol.request import Request
 
 _MAX_SUBJECT_CHARACTERS: Final = 100
 _MAX_PROMPT_CHARACTERS: Final = 2_000
-_CHANGED: Final = "\n\nChanged: "
 _MAX_CHANGE_CHARACTERS: Final = 900
 _SOON: Final = timedelta(days=6)
 _PAGE: Final = Markup(
@@ -67,6 +66,19 @@ class Listing(NamedTuple):
         return (f"- and {self.more:,} more",) if self.more else ()
 
 
+class Prompt(NamedTuple):
+    """What a request asks, and a summary of what approvers have changed since; None if nothing."""
+
+    text: str
+    changes: str | None
+
+    def __str__(self) -> str:
+        return self.text if self.changes is None else f"{self.text}\n\nChanged: {self.changes}"
+
+
+Paragraph = str | Prompt | Listing
+
+
 class NotificationMessage(NamedTuple):
     """A message to one address.
 
@@ -81,7 +93,7 @@ class NotificationMessage(NamedTuple):
     """
 
     subject: str
-    paragraphs: tuple[str | Listing, ...]
+    paragraphs: tuple[Paragraph, ...]
     link: str
     button: str
     notes: tuple[str, ...]
@@ -100,9 +112,9 @@ class NotificationMessage(NamedTuple):
     def escaped(self, escape: Callable[[str], str]) -> NotificationMessage:
         """Return a copy with a function applied to every text of the body, but not to the links."""
         paragraphs = (
-            escape(one)
-            if isinstance(one, str)
-            else one._replace(lines=tuple((escape(text), link) for text, link in one.lines))
+            one._replace(lines=tuple((escape(text), link) for text, link in one.lines))
+            if isinstance(one, Listing)
+            else escape(str(one))
             for one in self.paragraphs
         )
         return self._replace(paragraphs=tuple(paragraphs), notes=tuple(map(escape, self.notes)))
@@ -140,7 +152,7 @@ def compose_test_message(address: str, at: int) -> NotificationMessage:
 
 def _request_message(digest: Digest, link: str) -> NotificationMessage:
     [(request, workflow, slot, is_reminder)] = digest.requests
-    paragraphs = [prompt_of(request)]
+    paragraphs: list[Paragraph] = [prompt_of(request)]
     if note := note_of(request):
         paragraphs.append(clean(note))
     if is_reminder:
@@ -307,16 +319,11 @@ def clean(text: str) -> str:
     return mark_invisible(redact_text(text, fully=True))
 
 
-def prompt_of(request: RequestState | Request) -> str:
+def prompt_of(request: RequestState | Request) -> Prompt:
     """Return the prompt, truncated if necessary, and what approvers have changed since."""
     text, changed = clean(request.prompt), _change_summary(request)
     text = text if len(text) <= _MAX_PROMPT_CHARACTERS else text[:_MAX_PROMPT_CHARACTERS] + "…"
-    return f"{text}{_CHANGED}{changed[:_MAX_CHANGE_CHARACTERS]}" if changed else text
-
-
-def split_prompt(text: str) -> tuple[str, str, str]:
-    """Return the prompt, the heading and the changes of a `prompt_of`. A text without changes comes last."""
-    return text.rpartition(_CHANGED)
+    return Prompt(text, changed[:_MAX_CHANGE_CHARACTERS] or None)
 
 
 def _change_summary(request: RequestState | Request) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from osprotocol.server.channels.messages import Listing, NotificationMessage, split_prompt
+from osprotocol.server.channels.messages import NotificationMessage, Paragraph, Prompt
 
 _MIN_CHARACTERS: Final = 200
 """Of a paragraph. With less room, the notes are left out in its favor."""
@@ -42,11 +42,13 @@ def _with_paragraphs_cut(message: NotificationMessage, characters: int) -> Notif
     return message._replace(paragraphs=tuple(_paragraph_cut(one, characters) for one in message.paragraphs))
 
 
-def _paragraph_cut(paragraph: str | Listing, characters: int) -> str | Listing:
+def _paragraph_cut(paragraph: Paragraph, characters: int) -> Paragraph:
     """A list loses whole items, so that none of its links is cut. What approvers changed outlasts the prompt."""
     if isinstance(paragraph, str):
-        prompt, mark, changed = split_prompt(paragraph)
-        return f"{cut(prompt, characters)}{mark}{cut(changed, characters)}"
+        return cut(paragraph, characters)
+    if isinstance(paragraph, Prompt):
+        changes = None if paragraph.changes is None else cut(paragraph.changes, characters)
+        return Prompt(cut(paragraph.text, characters), changes)
     while paragraph.lines and len(str(paragraph)) > characters:
         paragraph = paragraph._replace(lines=paragraph.lines[:-1], more=paragraph.more + 1)
     return paragraph

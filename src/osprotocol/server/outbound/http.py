@@ -55,11 +55,11 @@ class Poster:
         private: whether private and loopback addresses may be called. Link-local ones never may: clouds serve
             credentials there.
         proxy: the one that the operator has named.
-        is_404_final: whether an endpoint that answers 404 is gone, like one that answers 410.
+        is_for_push: whether it calls push services. Their 404 is final like a 410, and advice for webhooks is omitted.
     """
 
-    def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None, is_404_final: bool = False) -> None:
-        self._is_404_final = is_404_final
+    def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None, is_for_push: bool = False) -> None:
+        self._is_for_push = is_for_push
         self._private, self._proxy = private, proxy
         new_pool = partial(
             httpcore2.AsyncConnectionPool,
@@ -103,7 +103,8 @@ class Poster:
         except (TimeoutError, httpcore2.TimeoutException):
             return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s{via}")
         except ForbiddenAddressError as error:
-            return SendResult(str(error))
+            advice = "" if self._private else self._advice("to allow it, run 'osp webhook add' with --private")
+            return SendResult(f"{error}{advice}")
         except httpcore2.ProxyError as error:  # the rest of its text is the proxy's
             return SendResult(f"no connection{via}, which answered {str(error)[:3]}")
         except _FAILURES as error:
@@ -113,20 +114,18 @@ class Poster:
         if 200 <= status < 300:
             return SendResult()
         is_not_found = status == _NOT_FOUND and not via  # a proxy's 404 says nothing about the endpoint
-        is_gone = status == _GONE or (is_not_found and self._is_404_final)
-        note = "; redirects are not followed" if 300 <= status < 400 else ""
+        is_gone = status == _GONE or (is_not_found and self._is_for_push)
+        note = self._advice("redirects are not followed") if 300 <= status < 400 else ""
         return SendResult(f"answered {status}{via}{note}", is_gone=is_gone, wait_us=wait_us)
+
+    def _advice(self, text: str) -> str:
+        return "" if self._is_for_push else f"; {text}"
 
     async def close(self) -> None:
         """Close all connections."""
         await self._pool.aclose()
         if self._proxy_pool is not None:
             await self._proxy_pool.aclose()
-
-
-def without_advice(result: SendResult) -> SendResult:
-    """Return the result of a post without the advice in its problem, which is meant for webhooks."""
-    return result if result.problem is None else result._replace(problem=result.problem.partition(";")[0])
 
 
 def _core_proxy(proxy: OutgoingProxy) -> httpcore2.Proxy:
@@ -148,23 +147,17 @@ async def _check_for_proxy(host: str, private: bool) -> None:
         addresses = []
     for address in addresses:
         if not may_call(address, private=private):
-            raise _forbidden(f"{host} is at {address}, which is not a public address", private)
+            raise ForbiddenAddressError(f"{host} is at {address}, which is not a public address")
     name = host.rstrip(".")
     is_internal = "." not in name or name.endswith(_INTERNAL_DOMAINS)
     is_number = name.rpartition(".")[2][:1].isdigit()  # no top-level domain is; the proxy might read it as an address
     if not addresses and (is_number or (is_internal and not private)):
-        raise _forbidden(f"{host} is not a public name", private)
+        raise ForbiddenAddressError(f"{host} is not a public name")
 
 
 async def _resolve(host: str, port: int) -> list[str]:
     found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(one[4][0]) for one in found))
-
-
-def _forbidden(problem: str, private: bool) -> ForbiddenAddressError:
-    return ForbiddenAddressError(
-        problem if private else f"{problem}; to allow it, run 'osp webhook add' with --private"
-    )
 
 
 class _CheckedBackend(httpcore2.AsyncNetworkBackend):
@@ -185,7 +178,7 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
         addresses = await _resolve(host, port)
         allowed = [one for one in addresses if may_call(one, private=self._private)]
         if not allowed:
-            raise _forbidden(f"{host} is at {addresses[0]}, which is not a public address", self._private)
+            raise ForbiddenAddressError(f"{host} is at {addresses[0]}, which is not a public address")
         for address in allowed[:-1]:
             try:
                 return await self._inner.connect_tcp(address, port, _CONNECT_TIMEOUT_S, local_address, socket_options)

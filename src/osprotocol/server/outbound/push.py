@@ -24,7 +24,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.outbound.http import Poster, without_advice
+from osprotocol.server.outbound.http import Poster
 from osprotocol.server.outbound.proxy import OutgoingProxy
 
 _MAX_TEXT_CHARACTERS: Final = 500
@@ -94,12 +94,11 @@ async def push(
     }
     salt = Ids().bits(8 * _SALT_BYTES).to_bytes(_SALT_BYTES, "big")
     sealed = seal(body, device.key, device.auth, ec.generate_private_key(ec.SECP256R1()), salt)
-    poster = Poster(private=private, proxy=proxy, is_404_final=True)
+    poster = Poster(private=private, proxy=proxy, is_for_push=True)
     try:
-        result = await poster.post(device.endpoint, headers, sealed)
+        return await poster.post(device.endpoint, headers, sealed)
     finally:
         await poster.close()
-    return without_advice(result)
 
 
 def seal(text: bytes, key: str, auth: str, ours: ec.EllipticCurvePrivateKey, salt: bytes) -> bytes:

@@ -152,7 +152,7 @@ class InteractionHandler:
         if problem or click.version.seen != request.seen:
             return problem or _CHANGED
         if click.approved is None:
-            view = reason_view(click.version, click.channel, prompt_of(request))
+            view = reason_view(click.version, click.channel, str(prompt_of(request)))
             await self._sync.slack.call("views.open", trigger_id=click.trigger, view=view)
             return ""
         who.check(Permission.ANSWER)

@@ -19,6 +19,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.server.channels.messages import (
     Listing,
     NotificationMessage,
+    Paragraph,
     clean,
     instant,
     notes_on,
@@ -77,7 +78,7 @@ def request_message(request: Request, state: RequestState, *, at: int, link: str
         link: where people answer it.
         is_reminder: there was a message about it before.
     """
-    prompt, subject = _section(prompt_of(state)), subject_of(state, at)
+    prompt, subject = _section(str(prompt_of(state))), subject_of(state, at)
     if request.status != "open":
         when = "" if state.closed_at is None else f" ({instant(state.closed_at, at)})"
         ending = f"{clean(receipt(request))}{when}."
@@ -139,7 +140,7 @@ def data_of(request: Request) -> str | None:
         return None
     text = "" if request.payload is None else mark_invisible("\n".join(_lines(described(request.payload))))
     has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
-    is_cut = prompt_of(request) != mark_invisible(request.prompt)
+    is_cut = str(prompt_of(request)) != mark_invisible(request.prompt)
     if has_secret or is_cut or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:
         return None
     return text
@@ -176,9 +177,9 @@ def _section(text: str) -> Block:
     return {"type": "section", "text": _plain(text if text.strip() else "–"), "expand": True}
 
 
-def _sections(paragraph: str | Listing) -> list[Block]:
+def _sections(paragraph: Paragraph) -> list[Block]:
     """Literal text has no links, so each item with one gets a button."""
-    if isinstance(paragraph, str) or not all(link for _, link in paragraph.lines):
+    if not isinstance(paragraph, Listing) or not all(link for _, link in paragraph.lines):
         return [_section(str(paragraph))]
     items = [_section(text) | {"accessory": _link("Open", link)} for text, link in paragraph.lines]
     return [_section(paragraph.title), *items, *map(_section, paragraph.rest)]
