@@ -57,3 +57,13 @@ def test_a_record_passes_on_details_that_it_does_not_know():
     stored = f"{ALL}~@unknown@lost"
     record = Recorded("step", "pay", stored)
     assert (record.digest, record.details.lost_race, record.stored_digest) == (f"{ALL}~", True, stored)
+
+
+def test_unknown_details_outlast_a_reuse():
+    record = Recorded("step", "pay", f"{ALL}~@unknown")
+    record.add_draws("b1c8")
+    assert record.stored_digest == f"{ALL}~@unknown@#b1c8"
+
+
+def test_an_unknown_flag_counts_as_a_part_that_cannot_be_compared():
+    assert parse_fingerprint(f"{ALL}~//////iz").identity.flags == FLAGS

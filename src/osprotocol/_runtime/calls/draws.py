@@ -73,7 +73,7 @@ class Draws:
         """Note that the current task reuses a record. A call that has no checksum gets that of this task."""
         self.confirm(position, reused)
         if reused.is_call and not reused.details.draws:
-            reused.set_draws(self.checksum)
+            reused.add_draws(self.checksum)
 
     @property
     def are_in_doubt(self) -> bool:

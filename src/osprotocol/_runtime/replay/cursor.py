@@ -55,7 +55,9 @@ class ReplayCursor:
         position = self.next_position
         if position is not None:
             return self.history.recorded.get(position)
-        return next(iter(self.unclaimed.values()), None)
+        if not self.unclaimed:
+            return None  # iterating an emptied dict would scan all its former slots
+        return next(iter(self.unclaimed.values()))
 
     @property
     def last_delivered(self) -> Recorded | None:

@@ -31,7 +31,7 @@ from osprotocol._runtime.stored.events import (
 )
 from osprotocol._runtime.subjects import index_twins
 from osprotocol._store.published import PUBLISHED
-from osprotocol._values.json import decode, encode
+from osprotocol._values.json import decode, decode_or, encode
 from osprotocol._values.large import has_large_value, placeholder_in
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_RUNNING
@@ -106,13 +106,13 @@ class JournalReader:
             self._history.has_old_claim = True
 
     def _parked(self, event: Event) -> None:
-        fields = decode(event.value) or {}
+        fields = decode_or(event.value, dict, {})
         self._history.was_idle = "undelivered" not in fields
         if "lost" in fields:
             self._note_crash(event)
 
     def _recovered(self, event: Event) -> None:
-        if (decode(event.value) or {}).get("deaths"):
+        if decode_or(event.value, dict, {}).get("deaths"):
             self._note_crash(event)
 
     def _note_crash(self, event: Event) -> None:

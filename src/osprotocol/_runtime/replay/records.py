@@ -9,6 +9,7 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import is_beside
 from osprotocol._lifecycle.state import START_STEP, Event
 from osprotocol._runtime.stored.fingerprints import (
+    CallDetails,
     Fingerprint,
     parse_details,
     parse_fingerprint,
@@ -101,10 +102,10 @@ class Recorded:
             self._details_text = newer._details_text
             self.details = newer.details
 
-    def set_draws(self, checksum: str) -> None:
-        """Give it the checksum of the draws that the code has seen, for the record that reuses it."""
+    def add_draws(self, checksum: str) -> None:
+        """Give a record without draws the checksum of those that the code has seen, before it is reused."""
         self.details = self.details._replace(draws=checksum)
-        self._details_text = with_details(None, self.details)
+        self._details_text = with_details(self._details_text, CallDetails(draws=checksum))
 
     def accept(self, name: str | None, digest: str | None) -> None:
         """Note that a person has accepted it for another call."""

@@ -204,6 +204,8 @@ def _parse_identity(text: str) -> IdentityDigests:
     digests = dict(zip(IdentityDigests._fields, text.split("/"), strict=False))
     letters = digests.pop("flags", "")
     flags = IdentityFlags._make(map(letters.__contains__, _FLAG_LETTERS))
+    if letters.strip(_FLAG_LETTERS):
+        flags = flags._replace(is_opaque=True)  # an unknown flag may hide anything
     return IdentityDigests(flags=flags, **digests)
 
 
@@ -222,7 +224,7 @@ def parse_details(text: str) -> CallDetails:
     draws = ""
     for item in text.split("@"):
         if item.startswith("("):
-            names = dict(map(_parse_name, item.removeprefix("(").split()))
+            names = _parse_names(item.removeprefix("("))
         elif item.startswith("#"):
             draws = item.removeprefix("#")
         elif item == "lost":
@@ -232,6 +234,10 @@ def parse_details(text: str) -> CallDetails:
     return CallDetails(names, tuple(twins), lost_race, draws)
 
 
-def _parse_name(text: str) -> tuple[str, Passing]:
-    name, _, digest = text.partition(":")
-    return name.rstrip("="), Passing(name.endswith("="), digest)
+@lru_cache(_CACHED)
+def _parse_names(text: str) -> Mapping[str, Passing]:
+    names = {}
+    for argument in text.split():
+        name, _, digest = argument.partition(":")
+        names[name.rstrip("=")] = Passing(name.endswith("="), digest)
+    return names
