@@ -1,4 +1,4 @@
-"""The members that `testing.watching.Placed` inherited from `Attempt` up to 0.3.0. Nothing of ours uses them."""
+"""The members that `testing.watching.Placed` inherited from `Attempt` up to 0.4.0. Nothing of ours uses them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ scheduler.pending_lookups scheduler.runnable scheduler.waits is_held=gate.is_pau
 scheduler.awaited_requests residence.is_idle journal.has_new_outcome journal.last journal.unread caller.draws
 cancel_delivered=cancellation.is_delivered cancellation.draining cancellation.stragglers cancellation.threads
 misuse=diagnostics.error diagnostics.ignores_unwind diagnostics.unawaited diagnostics.warned_locations
-matcher.replaced worker.loop"""
+matcher.replaced worker.loop replay=history"""
 _METHODS = """reclaim=claim.renew scheduler.branch_here scheduler.cancel_branch scheduler.on_branch_suspended
 scheduler.pace scheduler.resolve scheduler.set_awaits_foreign scheduler.throw gate.is_blocked residence.activate
 on_write_rejected=claim.lose residence.fence residence.leave residence.park residence.park_now journal.has_outcome

@@ -21,7 +21,7 @@ _VARIES = "Move what varies into a step, or use ctx.now(), ctx.uuid() or ctx.ran
 _REPEATS = "Every replay does that again; move it into a step."
 
 
-class _Replayed(Placed, ReplayCheck):
+class _Replayed(ReplayCheck, Placed):
     """Code that has ended once is run again, on its journal."""
 
     def __init__(self, trial: Trial, ending: Ending) -> None:

@@ -110,6 +110,9 @@ class Placed(Attempt):
     run = ""
     last_place: str | None = None
 
+    def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: History) -> None:
+        super().__init__(worker, workflow, state, replay)  # the name of that parameter is released
+
     def enter(self, call: Call) -> Branch:
         """Note the line of the operation that begins."""
         branch = super().enter(call)
@@ -131,9 +134,9 @@ class Watched(Placed):
     """An attempt that takes notes, and calls stand-ins."""
 
     def __init__(
-        self, notes: Notes, worker: Host, workflow: Workflow[..., Any], state: RunState, history: History
+        self, notes: Notes, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: History
     ) -> None:
-        super().__init__(worker, workflow, state, history)
+        super().__init__(worker, workflow, state, replay)
         self._notes, self.places = notes, notes.places
         self.intercept = self._intercept
         if notes.variables is not None:
