@@ -2,6 +2,8 @@
 
 import ast
 
+import pytest
+
 from tests.files import ROOT, own_files
 
 SRC = ROOT / "src" / "osprotocol"
@@ -37,6 +39,7 @@ def test_each_operator_of_a_condition_is_a_decision():
     assert decisions_in(ast.parse("if a and b or c: [x for x in y if x]")) == 5
 
 
+@pytest.mark.slow
 def test_no_function_is_above_its_limit():
     above = {}
     for path in own_files(SRC, "**/*.py"):

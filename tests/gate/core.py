@@ -14,6 +14,7 @@ CONTRACT = (
     "tests/postgres/test_plans.py",
     "tests/postgres/test_queries.py",
     "tests/server/security",
+    "tests/test_complexity.py",
     # The recipes whose mistakes a retry cannot repair: cleanups, and the at-most-once payment.
     *(f"{_GOALS}[{recipe}]" for recipe in RECIPES if recipe.has_cleanup or recipe.checks_before_retry),
 )
