@@ -206,48 +206,59 @@ class Matcher:
 
     def find_reusable(self, call: DescribedStep) -> Match | None:
         """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
-        reusable, position, name, identity = self._history.reusable, call.position, call.name, call.identify()
-        found = _best_match(chain(reusable.at(position), _equal_records(reusable, call)), call)
-        undone = self.find_undone(call)
-        has_failed = undone is not None and undone.likeness >= Likeness.ALIKE
+        reusable = self._history.reusable
+        found = _best_match(chain(reusable.at(call.position), _equal_records(reusable, call)), call)
+        failed = self._failed_before(call)
         if found is not None and found.likeness is Likeness.SAME:
-            # The call that failed here and the one that succeeded elsewhere may belong to objects that look alike.
-            is_twin = has_failed and undone and undone.recorded.position == position != found.recorded.position
-            return found._replace(likeness=Likeness.ALIKE) if is_twin and identity.has_objects else found
-        if not has_failed and (found is None or found.likeness is Likeness.CHANGED):
-            others = (
-                reusable.with_arguments(name, identity.arguments.digest),
-                reusable.with_other_parts(name, identity.fingerprint),
-                reusable if identity.arguments.is_restated else (),  # an old digest of them may be any
-            )
-            found = _best_match(chain(reusable.at(position), *others), call)
-        if found is None or (has_failed and found.likeness is Likeness.CHANGED):
-            return None
-        failure = found.recorded.failure
-        return found if failure is None or failure.get("terminal") else None  # a retry tries failed steps again
+            return found._replace(likeness=Likeness.ALIKE) if _may_be_lookalike(call, found.recorded, failed) else found
+        is_weak = found is None or found.likeness is Likeness.CHANGED
+        if is_weak and failed is not None:
+            return None  # the failed call explains it better
+        if is_weak:
+            found = _best_match(chain(reusable.at(call.position), _similar_records(reusable, call)), call)
+        failure = None if found is None else found.recorded.failure
+        is_tried_again = failure is not None and not failure.get("terminal")
+        return None if is_tried_again else found
+
+    def _failed_before(self, call: DescribedStep) -> Recorded | None:
+        """Return the undone step from which nothing visibly separates a call."""
+        undone = self.find_undone(call)
+        return undone.recorded if undone is not None and undone.likeness >= Likeness.ALIKE else None
 
     def take_key(self, call: DescribedStep, recorded: Recorded | None, root: str) -> tuple[str | None, Recorded | None]:
         """Return the idempotency key that a step had before, anywhere, and the record whose digest it has to keep.
 
         If a different step was called at its position, the two must not share a key.
         """
-        kept = None if recorded is None or recorded.is_interrupted else recorded
-        undone = self.find_undone(call) if self._history.undone and kept is None else None
-        if undone and (recorded is None or _key_of(recorded, root) == _key_of(undone.recorded, root)):
-            recorded = undone.recorded
-            self._history.undone.remove(recorded)
-            if any(recorded.digest == one.digest for one in call.identify().variants) or call.ignores_changes(recorded):
-                kept = recorded  # by which a replay sees that this call has taken the key
-            if self._caller.draws is not None:
-                self._caller.draws.confirm(call.position, recorded)
+        if recorded is not None and not recorded.is_interrupted:
+            return _key_of(recorded, root), recorded
+        undone = self._take_undone(call, recorded, root)
+        if undone is not None:
+            # With the old digest, a replay sees that this call has taken the key.
+            is_variant = any(undone.digest == variant.digest for variant in call.identify().variants)
+            keeps_digest = is_variant or call.ignores_changes(undone)
+            return _key_of(undone, root), undone if keeps_digest else None
         if recorded is None and self._caller.workflow._is_task:  # it has one call, whatever defaults a deploy adds
             recorded = next(reversed(self._history.undone.at(call.position)), None)
         if recorded is not None:
-            return _key_of(recorded, root), kept
+            return _key_of(recorded, root), None
         if call.position not in self._history.displaced:
             return None, None
         text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
         return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", None
+
+    def _take_undone(self, call: DescribedStep, interrupted: Recorded | None, root: str) -> Recorded | None:
+        """Take the undone step that a call executes again, unless the call was interrupted under another key."""
+        found = self.find_undone(call) if self._history.undone else None
+        if found is None:
+            return None
+        undone = found.recorded
+        if interrupted is not None and _key_of(interrupted, root) != _key_of(undone, root):
+            return None
+        self._history.undone.remove(undone)
+        if self._caller.draws is not None:
+            self._caller.draws.confirm(call.position, undone)
+        return undone
 
     def take_reusable(self, position: str, call: OperationCall) -> Recorded | None:
         """Take the reusable record of a call other than that of a step."""
@@ -312,6 +323,21 @@ def _equal_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[R
     if reusable.has_old_steps:
         for whole in dict.fromkeys(identity.arguments.old_digests):
             yield from reusable.with_arguments(name, whole)
+
+
+def _similar_records(reusable: ReusableRecords, call: DescribedStep) -> Iterable[Recorded]:
+    """Yield the records with another digest that may still be of this call."""
+    identity = call.identify()
+    yield from reusable.with_arguments(call.name, identity.arguments.digest)
+    yield from reusable.with_other_parts(call.name, identity.fingerprint)
+    if identity.arguments.is_restated:  # an old digest of them may be any
+        yield from reusable
+
+
+def _may_be_lookalike(call: DescribedStep, succeeded: Recorded, failed: Recorded | None) -> bool:
+    """Return whether a call that failed here and an equal one elsewhere may belong to objects that look alike."""
+    has_failed_here = failed is not None and failed.position == call.position
+    return has_failed_here and succeeded.position != call.position and call.identify().has_objects
 
 
 def _best_match(records: Iterable[Recorded], call: DescribedStep) -> Match | None:

@@ -277,16 +277,28 @@ class DescribedStep(OperationCall):
 
     def respell(self) -> None:
         """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""
-        arguments, history = self.arguments, self.caller.history
-        for name in dict.fromkeys((self.name, getattr(self.definition.function, "__name__", ""))):
-            pools = [one for one in (history.reusable, history.undone) if any(one.with_name("step", name))]
-            for one in self._spellings() if pools else ():
-                found = next(chain(*(pool.with_arguments(name, one.digest) for pool in pools)), None)
-                if found is not None and (name == self.name or self.had_name(found)) and self.differing(found) is None:
-                    if one is not arguments:
-                        self.copies, self.identity = copied(arguments.args, arguments.kwargs), None
-                    self.name, self.arguments = name, one
-                    return
+        function_name = getattr(self.definition.function, "__name__", "")
+        for name in dict.fromkeys((self.name, function_name)):
+            spelling = self._earlier_spelling(name)
+            if spelling is None:
+                continue
+            if spelling is not self.arguments:  # the function still gets them as the code passes them now
+                self.copies = copied(self.arguments.args, self.arguments.kwargs)
+                self.identity = None
+            self.name, self.arguments = name, spelling
+            return
+
+    def _earlier_spelling(self, name: str) -> Arguments | None:
+        """Return its arguments as an earlier attempt passed them to the step of a name; None if none did."""
+        history = self.caller.history
+        pools = [pool for pool in (history.reusable, history.undone) if any(pool.with_name("step", name))]
+        if not pools:
+            return None
+        for spelling in self._spellings():
+            found = next(chain(*(pool.with_arguments(name, spelling.digest) for pool in pools)), None)
+            if found is not None and self.has_name_of(found) and self.differing(found) is None:
+                return spelling
+        return None
 
     @property
     def original_arguments(self) -> CallArguments:

@@ -112,9 +112,7 @@ def difference_of(
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
     changed = asked.changed(recorded) if recorded.kind == asked.kind and recorded.digest else None
     if parts is not None and in_journal == in_code:
-        paths = [path for path in parts if changed is None or parameter_of(path) in changed]
-        paths += sorted((changed or set()) - set(map(parameter_of, paths)))
-        in_code = f"{in_code} with other arguments ({', '.join(paths or parts)})"
+        in_code = f"{in_code} with other arguments ({', '.join(_paths_to_name(parts, changed))})"
         text = f"At position {position}, the code has {in_code} than the journal"
     if parts is not None and caller.has_read_new_id:
         text = f"{text}. {NEW_ID}"
@@ -124,9 +122,18 @@ def difference_of(
         values["result"] = hide(preview(recorded.completed.value)[0], mark_of(recorded.completed.value))
     accept, edit = None, None
     if _can_substitute(recorded, asked, load_large) and not is_still_called(recorded, asked, caller):
-        accept, edit = (asked.name, asked.digest), None if asked.kind == "request" else edit_of(recorded, asked)
+        accept = asked.name, asked.digest
+        edit = None if asked.kind == "request" else edit_of(recorded, asked)
     is_same_code = caller.has_written(recorded)
     return Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
+
+
+def _paths_to_name(parts: dict[str, Any], changed: set[str] | None) -> list[str]:
+    """Return the parts that differ. If the `changed` parameters are known, leave out those that have only moved."""
+    if not changed:
+        return list(parts)
+    paths = [path for path in parts if parameter_of(path) in changed]
+    return paths + sorted(changed - set(map(parameter_of, paths)))
 
 
 def is_still_called(recorded: Recorded, asked: OperationCall, caller: Caller) -> bool:
@@ -145,15 +152,17 @@ def after_crash(position: str, asked: str, caller: Caller) -> Difference:
 
 
 def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callable[[str], str]) -> bool:
-    """Return whether a record may be accepted for another call. A person's approval never may."""
-    if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
+    """Return whether a record may be accepted for another call."""
+    if recorded.kind != asked.kind:
         return False
-    if recorded.is_interrupted:  # a call with other arguments may have been inserted, and must not get its key
-        return recorded.name != asked.name and asked.changed(recorded) == set() if recorded.digest else True
-    if recorded.name == "message" and asked.kind == "request" and recorded.description != asked.description:
-        return False  # its own wait may come later
-    if recorded.completed is None or recorded.completed.type == "step.failed":
-        return recorded.completed is not None or recorded.kind == "child"
+    if asked.kind == "request" and not _can_answer(recorded, asked):
+        return False
+    if recorded.is_interrupted:
+        return _can_take_key(recorded, asked)
+    if recorded.completed is None:
+        return recorded.kind == "child"
+    if recorded.completed.type == "step.failed":
+        return True
     outcome = recorded.completed.value or "null"
     outcome = load_large(outcome) if needs_loading(outcome) else outcome
     try:
@@ -161,6 +170,20 @@ def _can_substitute(recorded: Recorded, asked: OperationCall, load_large: Callab
     except Exception:  # noqa: BLE001 - a type of the user's may raise anything
         return False
     return True
+
+
+def _can_answer(recorded: Recorded, asked: OperationCall) -> bool:
+    """Return False for a person's approval, and for another message, whose own wait may come later."""
+    if "approval" in (recorded.name, asked.name):
+        return False
+    return recorded.name != "message" or recorded.description == asked.description
+
+
+def _can_take_key(interrupted: Recorded, asked: OperationCall) -> bool:
+    """Return whether a call may be that step renamed. One with other arguments may have been inserted before it."""
+    if not interrupted.digest:
+        return True  # its arguments are unknown
+    return interrupted.name != asked.name and asked.changed(interrupted) == set()
 
 
 def _shown(values: dict[str, Any]) -> dict[str, Any]:

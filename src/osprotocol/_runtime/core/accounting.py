@@ -30,25 +30,34 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
     Nor do those that a failure interrupted, if the code is the same: its next attempt may take another path.
     Likewise, a step that a stop interrupted counts only after an edit.
     """
-    history, code = caller.history, caller.workflow.code
-    found = {
-        at: one
-        for at, one in history.recorded.items()
-        if one.completed is None and (one.last.number > history.retry_event or one.code != code)
-        if at not in history.interrupted or not caller.has_written(one)
-    }
-    if not found or next(iter(found)) == next(reversed(history.recorded)):
-        return found
-    operations = {at for at, one in history.recorded.items() if one.kind != "value"}
-    reached, groups = furthest(operations), {group for at in operations for group in groups_around(at)}
-    return {
-        at: one
-        for at, one in found.items()
-        if not is_past(reached, after(at))
-        and at not in groups
-        and operations.isdisjoint(groups_around(at))
-        and not is_answer_passed(history, one)
-    }
+    recorded = caller.history.recorded
+    unfinished = (record for record in recorded.values() if record.completed is None)
+    found = {record.position: record for record in unfinished if not _may_take_other_path(caller, record)}
+    has_later_records = bool(found) and next(iter(found)) != next(reversed(recorded))
+    return _not_left_behind(caller.history, found) if has_later_records else found
+
+
+def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
+    """Return whether a failure or a stop has interrupted an operation of this same code."""
+    history = caller.history
+    is_from_failed_attempt = unfinished.last.number <= history.retry_event
+    if is_from_failed_attempt and unfinished.code == caller.workflow.code:
+        return True
+    return unfinished.position in history.interrupted and caller.has_written(unfinished)
+
+
+def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[str, Recorded]:
+    operations = {position for position, record in history.recorded.items() if record.kind != "value"}
+    groups = {group for position in operations for group in groups_around(position)}
+    reached = furthest(operations)
+    found = {}
+    for position, record in unfinished.items():
+        is_passed = is_past(reached, after(position)) or is_answer_passed(history, record)
+        # Other code has put a group in its place, or an operation in the place of its group.
+        is_replaced = position in groups or not operations.isdisjoint(groups_around(position))
+        if not (is_passed or is_replaced):
+            found[position] = record
+    return found
 
 
 def is_stuck(cursor: ReplayCursor, scheduler: Scheduler) -> bool:

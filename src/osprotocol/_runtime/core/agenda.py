@@ -102,17 +102,13 @@ class Agenda:
         self._timers = sorted(map(self._shifted, self._timers))
 
     def _shifted(self, timer: _Item) -> _Item:
-        history, (until, paused_us) = self._journal.history, timer.until
+        shifts, (until, paused_us) = self._journal.history.shifts, timer.until
         end = until + self._claim.state.paused_us - paused_us
-        for began, ended in reversed(history.shifts.pauses):
+        for began, ended in reversed(shifts.pauses):
             if end <= ended:  # the timer was due before that pause, but had not been noticed
                 end = max(until, end - (ended - began))
-        if (
-            timer.is_retry
-            and history.shifts.skipped is not None
-            and history.shifts.skipped.number >= timer.moment.event
-        ):
-            end = min(end, history.shifts.skipped.at)
+        if timer.is_retry and shifts.skipped is not None and shifts.skipped.number >= timer.moment.event:
+            end = min(end, shifts.skipped.at)
         timer.wait.expect_at(end)
         return timer if end == timer.moment.at else timer._replace(moment=timer.moment._replace(at=end))
 

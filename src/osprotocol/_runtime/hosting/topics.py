@@ -64,7 +64,7 @@ def _is_in_journal(subject: Subject) -> bool:
     attempt = executing_attempt.get()
     if attempt is None:
         return False
-    return any(mark.timeless == subject.timeless for marks in attempt.history.twins.values() for mark in marks.values())
+    return any(twin.timeless == subject.timeless for twins in attempt.history.twins.values() for twin in twins.values())
 
 
 def _narrowed(topic: str, subject: Subject) -> str:
