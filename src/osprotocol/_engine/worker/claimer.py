@@ -239,9 +239,7 @@ class Claimer:
         workflow = known_workflows().get(start.workflow)
         if workflow is None or not host.accepts or host.key is None:
             return None
-        if host.queues is not None and (start.queue or workflow.queue) not in host.queues:
-            return None
-        if self.selected is not None and start.workflow not in self.selected:
+        if not self._serves(start.workflow, start.queue or workflow.queue):
             return None
         if self._free_slots_in(transaction) <= 0:
             return None
@@ -253,6 +251,10 @@ class Claimer:
         if may_be_held and self._hold_on(transaction, decide(None, start, transaction.now).state):
             return None
         return c.Claim(host.key, workflow.code, workflow._edition)
+
+    def _serves(self, workflow: str, queue: str) -> bool:
+        serves_queue = self._host.queues is None or queue in self._host.queues
+        return serves_queue and (self.selected is None or workflow in self.selected)
 
     def is_paused(self, run: RunState, load: Load) -> bool:
         """Return whether the queue or workflow of a run or of an ancestor is paused. From any thread."""

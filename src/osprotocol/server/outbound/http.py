@@ -6,7 +6,7 @@ import asyncio
 import ipaddress
 import socket
 import ssl
-from collections.abc import Iterable, Mapping
+from collections.abc import AsyncIterable, Iterable, Mapping
 from contextlib import aclosing
 from functools import partial
 from typing import Any, Final
@@ -91,11 +91,7 @@ class Poster:
                 pool.stream("POST", target, headers=raw_headers, content=body) as response,
                 aclosing(response.aiter_stream()) as parts,
             ):
-                received = 0
-                async for part in parts:  # drain the body, so that the connection can be reused
-                    received += len(part)
-                    if received > _MAX_BODY_BYTES:
-                        break
+                await _drain(parts)
             answered = {name.decode("latin-1"): value.decode("latin-1") for name, value in response.headers}
             # In a tunnel, the answer is the endpoint's own. Else it may be the proxy's.
             source = via if parsed.scheme == "http" else ""
@@ -132,6 +128,15 @@ def _core_proxy(proxy: OutgoingProxy) -> httpcore2.Proxy:
     parts = urlsplit(proxy.url)
     auth = (unquote_to_bytes(parts.username), unquote_to_bytes(parts.password or "")) if parts.username else None
     return httpcore2.Proxy(f"http://{proxy.name}", auth=auth)
+
+
+async def _drain(body: AsyncIterable[bytes]) -> None:
+    """Read a response to its end, so that the connection can be reused, unless it is too long."""
+    received = 0
+    async for part in body:
+        received += len(part)
+        if received > _MAX_BODY_BYTES:
+            break
 
 
 async def _check_for_proxy(host: str, private: bool) -> None:
