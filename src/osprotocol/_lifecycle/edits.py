@@ -15,6 +15,7 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.annex import annex_of
 from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
 from osprotocol._values.edits.computed_fields import without_stale
+from osprotocol._values.edits.kept_classes import with_classes_of
 from osprotocol._values.edits.revalidation import with_untouched
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.identity.content import canonical
@@ -174,13 +175,29 @@ def change_to(request: RequestState, value: str) -> RequestState:
         raise LimitExceededError(f"changes of request {request.id}", request.revision, "CHANGES_PER_REQUEST", limit)
     is_as_asked = canonical(decode(value)) == canonical(decode(request.payload))
     return request._replace(
-        answer=None if is_as_asked else with_notes_of(payload_of(request), value),
+        answer=None if is_as_asked else edited_text(payload_of(request), value, request.schema),
         digest=shown_digest(request.prompt, value),
         revision=request.revision + 1,
         responses="[]",
         auto_approve=False,
         message=with_problem(request.message, None),
     )
+
+
+def edited_text(before: str | None, after: str, schema: str | None) -> str:
+    """An edit as it is stored: with the notes and classes of the version before it, where they still hold."""
+    text = with_notes_of(before, after)
+    if before is None or schema is None:
+        return text
+    root = decode(schema)
+    is_type_with_union = FROM_TYPE in root and '"anyOf"' in schema
+    if not is_type_with_union:
+        return text
+
+    def fits(data: Any, part: Mapping[str, Any]) -> bool:
+        return not problems_in(data, from_type({**part, "$defs": root.get("$defs", {})}))
+
+    return with_classes_of(before, text, root, fits)
 
 
 def unchanged(request: RequestState) -> RequestState:
