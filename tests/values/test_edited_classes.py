@@ -115,3 +115,9 @@ def test_a_damaged_layout_is_not_carried_over():
     before = encode(ONE) + annex_for({"of": [{"Paid": {}, "?": [7]}]})
     schema = encode(Editable(Outcome, encode(ONE)).stored_schema)
     assert not provenance_of(edited_text(before, encode(TWO), schema)).layout
+
+
+def test_an_edit_gets_no_classes_where_no_union_chooses_between_them():
+    before = dump_untyped(D1, "payload", "editable")
+    schema = encode(Editable(Declined | None, before, D1).stored_schema)
+    assert edited_text(before, encode(TWO), schema) == encode(TWO)

@@ -15,7 +15,7 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.annex import annex_of
 from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
 from osprotocol._values.edits.computed_fields import without_stale
-from osprotocol._values.edits.kept_classes import with_classes_of
+from osprotocol._values.edits.kept_classes import has_union_of_records, with_classes_of
 from osprotocol._values.edits.revalidation import with_untouched
 from osprotocol._values.edits.unchanged_parts import with_notes_of
 from osprotocol._values.identity.content import canonical
@@ -190,7 +190,7 @@ def edited_text(before: str | None, after: str, schema: str | None) -> str:
     if before is None or schema is None:
         return text
     root = decode(schema)
-    is_type_with_union = FROM_TYPE in root and '"anyOf"' in schema
+    is_type_with_union = FROM_TYPE in root and has_union_of_records(root)
     if not is_type_with_union:
         return text
 

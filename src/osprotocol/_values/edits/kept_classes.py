@@ -18,6 +18,22 @@ Fits: TypeAlias = Callable[[Any, Schema], bool]
 """Whether JSON data fits a part of the schema."""
 
 
+def has_union_of_records(schema: Any) -> bool:
+    """Whether a union in a schema has several members that may be or hold records. ``Order | None`` has one."""
+    if isinstance(schema, list):
+        return any(map(has_union_of_records, schema))
+    if not isinstance(schema, dict):
+        return False
+    members = schema.get("anyOf")
+    if isinstance(members, list) and sum(map(_may_hold_record, members)) > 1:
+        return True
+    return any(map(has_union_of_records, schema.values()))
+
+
+def _may_hold_record(member: Any) -> bool:
+    return isinstance(member, dict) and member.get("type") in (None, "object", "array")
+
+
 def with_classes_of(before: str, after: str, schema: Schema, fits: Fits) -> str:
     """The JSON of an edited value, with the earlier classes of the records for which it names none itself."""
     earlier = provenance_of(before)
