@@ -71,7 +71,7 @@ def _order(value: Any, above: tuple[int, ...]) -> list[tuple[str, str]]:
     return sorted(leaves.items())
 
 
-def outline_of(leaves: Leaves) -> Leaves:
+def _outline_of(leaves: Leaves) -> Leaves:
     """The root of a value, and the types and sizes of its containers, without their atoms."""
     return {path: text for path, text in leaves.items() if not path or isinstance(text, _Summary)}
 

@@ -16,7 +16,7 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._run import Run
 from osprotocol.errors import InvalidOptionError
 from osprotocol.testing._settings import Settings
-from osprotocol.testing.leaves import Leaves, leaves_of, outline_of, shown
+from osprotocol.testing.leaves import Leaves, _outline_of, leaves_of, shown
 from osprotocol.testing.places import count_as_users
 from osprotocol.testing.replays import check_replays
 from osprotocol.testing.sensors import sensing
@@ -146,7 +146,7 @@ class Verification:
         restore(self._passed)
         if self._settings.reset is not None:
             await _called(self._settings.reset)
-            sizes = outline_of(await self._probe())
+            sizes = _outline_of(await self._probe())
             if self._clean is not None and sizes != self._clean:
                 raise InvalidOptionError("Verifier.reset", "does not undo all that the probe sees")
             self._clean = sizes
