@@ -14,7 +14,9 @@ SAFE_RECOVERY: Final = 3
 """Cleanups that wait for a person or for matching code, and what else 0.3.0 would execute or end wrongly."""
 STOPPED_WORK: Final = 4
 """Cleanups of branches and of hosted tasks that 0.4.0 would reach later or drop, and the reasons of cancelled items."""
-NEWEST_FORMAT: Final = STOPPED_WORK
+SAGAS: Final = 5
+"""The blocks of `ctx.saga`, whose undos an older worker would not run."""
+NEWEST_FORMAT: Final = SAGAS
 
 
 def tried_field(format: int) -> str:
