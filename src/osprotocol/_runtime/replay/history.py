@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence, Set
 
+from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.positions import behind, furthest, host_of, is_past
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.interruptions import Crash
 from osprotocol._runtime.replay.marker_index import MarkerIndex
 from osprotocol._runtime.replay.records import Recorded, ReusableRecords
+from osprotocol._runtime.replay.saga_blocks import Block, blocks_in
 from osprotocol._runtime.replay.summaries import Accepts, DeliveredCancel, EventCounts, TimerShifts
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import OldCode, UnreadAnswer, is_marker, parse_marker
@@ -93,6 +95,19 @@ class History:
     def has_operations(self) -> bool:
         """Whether it has a record, with or without a position."""
         return bool(self.recorded) or self.has_leftovers
+
+    @property
+    def has_open_saga(self) -> bool:
+        """Whether a block of `ctx.saga` has begun, and has neither completed nor rolled back."""
+        return any(block.is_open for block in self.saga_blocks().values())
+
+    def saga_blocks(self) -> dict[str, Block]:
+        """Return the blocks of `ctx.saga` by position. If there are any, this reads all records."""
+        return blocks_in(self.recorded) if self.counts[saga_records.STARTED] else {}
+
+    def saga_branch_at(self, position: str) -> int:
+        """Return the number of the body of a block that has no record at its position."""
+        return saga_records.FIRST_BRANCH
 
     def has_passed(self, position: str) -> bool:
         """Return whether an earlier pass got past the point just before a position."""

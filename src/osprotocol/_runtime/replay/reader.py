@@ -25,6 +25,8 @@ from osprotocol._runtime.stored.events import (
     MISMATCHED,
     PATCH,
     RENAME,
+    SAGA_FACTS,
+    SAGA_OUTCOMES,
     SETTING_ASIDE,
     TIMER_SHIFTS,
     set_aside_by,
@@ -38,6 +40,8 @@ from osprotocol.protocol.events import STEPS_RUNNING
 
 _MAY_REUSE = COMPLETIONS | {"child.started"}
 """The events that may take a reusable record. A child run that starts may continue an earlier one."""
+_UNORDERED = SAGA_FACTS | {"value.recorded"}
+"""Code gets these at once, and not in their turn."""
 _WITH_KEY = frozenset(("step.started", "step.retrying", "step.failed"))
 _NO_CODES: frozenset[str] = frozenset()
 
@@ -165,7 +169,7 @@ class JournalReader:
         if event.position is None:
             return
         self._operation_of(event, event.position).completed = event
-        if event.type != "value.recorded":  # code gets a value at once, and not in its turn
+        if event.type not in _UNORDERED:
             history.order.append(event.position)
             if history.crashes:
                 history.note_outcome(event.position)
@@ -352,7 +356,7 @@ _READERS: dict[str, Callable[[JournalReader, Event], None]] = {
     **dict.fromkeys(SETTING_ASIDE, JournalReader._set_aside),
     CANCEL: JournalReader._cancel_delivered,
     **dict.fromkeys(BEGINNINGS, JournalReader._begun),
-    **dict.fromkeys(COMPLETIONS, JournalReader._completed),
+    **dict.fromkeys(COMPLETIONS | SAGA_FACTS | SAGA_OUTCOMES, JournalReader._completed),
     "request.carried": JournalReader._carried,
     STEPS_RUNNING: JournalReader._steps_running,
     LATE: JournalReader._late_result,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from typing import Any, Literal, NamedTuple
 
+from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import is_beside
 from osprotocol._lifecycle.state import START_STEP, Event
@@ -28,6 +29,12 @@ _PROMPT_CHARACTERS = 80
 _NOTHING: frozenset[Any] = frozenset()
 _CALLS = ("step", "child")
 """Kinds of records that are reusable at any position."""
+_INFALLIBLE = ("sleep", "value", saga_records.SAGA)
+_SAGA_WORDS = {
+    saga_records.COMPLETED: "the end of a saga",
+    saga_records.ROLLING_BACK: "the rollback of a saga",
+    saga_records.ROLLED_BACK: "the end of a saga's rollback",
+}
 _OLD = -1
 """Stands for the size of the parts in a fingerprint of a release up to 62416b8."""
 
@@ -174,7 +181,7 @@ class Recorded:
     @property
     def failure(self) -> dict[str, Any] | None:
         """The details of its failure; None if it did not fail."""
-        if self.completed is None or self.kind in ("sleep", "value") or self.completed.type == "step.completed":
+        if self.completed is None or self.kind in _INFALLIBLE or self.completed.type == "step.completed":
             return None
         data = decode(self.completed.value)
         if not isinstance(data, dict) or (self.kind == "child" and "status" not in data):
@@ -262,6 +269,8 @@ class Recorded:
     @property
     def description(self) -> str:
         """The operation in words."""
+        if self.completed is not None and self.completed.type in _SAGA_WORDS:
+            return _SAGA_WORDS[self.completed.type]
         asked = decode(self.begun.value) if self.kind == "request" and self.begun is not None else {}
         return describe(self.kind, self.name, asked.get("prompt"))
 
@@ -276,6 +285,8 @@ def describe(kind: str, name: str | None, prompt: str | None = None) -> str:
     """Return an operation in words; for a request, with the beginning of its prompt."""
     if kind == "request":
         return f"an {name}" if prompt is None else f"the {name} {prompt[:_PROMPT_CHARACTERS]!r}"
+    if kind == saga_records.SAGA and name != saga_records.SAGA:
+        return f"the undo {name}"
     return {"step": f"step {name}", "child": f"child run {name}", "sleep": "a sleep"}.get(kind, f"ctx.{name}()")
 
 

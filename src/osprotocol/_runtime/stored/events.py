@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.retries import DELAY_SKIPPED
 from osprotocol._lifecycle.state import Event
 from osprotocol._values.json import decode
@@ -15,6 +16,10 @@ BEGINNINGS = frozenset(
 COMPLETIONS = frozenset(
     ("step.completed", "step.failed", "sleep.completed", "request.completed", "child.completed", "value.recorded")
 )
+SAGA_FACTS = frozenset((saga_records.STARTED, saga_records.UNDO_REGISTERED, saga_records.COMPLETED))
+"""The records of a saga that code passes at once."""
+SAGA_OUTCOMES = frozenset((saga_records.ROLLING_BACK, saga_records.ROLLED_BACK))
+"""Those that are delivered in their turn."""
 CANCEL = "cancel.delivered"
 ACCEPTED = "record.accepted"
 PATCH = "patch.taken"
