@@ -249,6 +249,7 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "pass timeout": lambda story: c.PassTimeout(story.state.epoch),
     "extend the cleanup": lambda story: c.ExtendCleanup(story.state.epoch, 1_000_000),
     "await stopped work": lambda story: c.AwaitStopped(story.state.epoch),
+    "open a saga": lambda story: c.SetSaga(story.state.epoch, "open"),
     "require format": lambda story: c.RequireFormat(story.state.epoch, 2),
     "next chapter": lambda story: c.ContinueWith(
         story.state.epoch, 2, '"y"', tuple(one.id for one in story.state.requests if one.position is not None)

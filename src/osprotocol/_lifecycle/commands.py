@@ -157,6 +157,13 @@ class ExtendCleanup(NamedTuple):
     by_us: int
 
 
+class SetSaga(NamedTuple):
+    """The attempt's blocks of `ctx.saga` have changed: one is ``undoing``, else one is ``open``, else None."""
+
+    epoch: int
+    phase: str | None
+
+
 class SetProgress(NamedTuple):
     """The code reports how far it is."""
 
@@ -527,6 +534,7 @@ AttemptCommand = (
     | RequireFormat
     | AwaitStopped
     | ExtendCleanup
+    | SetSaga
     | SetProgress
     | Yield
     | Activate

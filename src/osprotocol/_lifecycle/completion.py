@@ -14,6 +14,7 @@ from osprotocol._lifecycle.commands import (
     Fail,
     FailedTry,
     JudgeCancel,
+    SetSaga,
     UnfinishedCleanup,
 )
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
@@ -105,6 +106,8 @@ def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
     state = transition.state
     if state.owner is None or state.open_requests or state.abandoned_step is not None:
         return None
+    if state.saga is not None:  # no timer may end it before its undos; the attempt keeps the time
+        return None
     return transition.now + wait_us + transition.policy.graceful_timeout_ms * US_PER_MS
 
 
@@ -123,6 +126,18 @@ def extend_cleanup(transition: Transition, command: ExtendCleanup) -> None:
     if state.cancel_deadline is not None:
         transition.set(cancel_deadline=state.cancel_deadline + command.by_us)
         transition.emit("run.draining", {"step": None})
+
+
+def set_saga(transition: Transition, command: SetSaga) -> None:
+    """Store the phase of the run's sagas. The cleanup that follows the last block gets its full time."""
+    transition.fence(command.epoch)
+    state = transition.state
+    if state.saga == command.phase:
+        return
+    transition.set(saga=command.phase)
+    if state.cancel == "cancelling":
+        transition.set(cancel_deadline=cleanup_deadline(transition))
+    transition.emit("run.status")  # other processes notice a changed row by its event
 
 
 def cut_off_cleanup(transition: Transition) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Literal
 
 from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.saga_records import UNDO
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._values.json import decode_or
 
@@ -48,6 +49,11 @@ def attention_for(state: RunState, reason: str) -> RequestState | None:
     """Return the attention request that holds a run for this reason, if there is one."""
     holding = (one for one in state.requests if one.holds and one.kind == "attention")
     return next((one for one in holding if decode_or(one.payload or "{}", dict, {}).get("reason") == reason), None)
+
+
+def is_undo_request(request: RequestState) -> bool:
+    """Return whether a rollback has asked this, open or not."""
+    return request.kind == "attention" and decode_or(request.payload or "{}", dict, {}).get("reason") == UNDO
 
 
 def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:

@@ -105,6 +105,7 @@ class RunState:
         children_paused_at: since when all its moving children are paused, if a timeout depends on that.
         active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock`.
         start_functions: JSON of the names of the deciding functions that its start gave, such as ``should_retry``.
+        saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while one rolls back. A run that ends there keeps it.
     """
 
     key: int = 0
@@ -179,6 +180,7 @@ class RunState:
     children_paused_at: int | None = None
     active_periods: str | None = None
     start_functions: str | None = None
+    saga: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:

@@ -33,7 +33,7 @@ from osprotocol._lifecycle.eligibility import (
 )
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.formats import tried_codes
-from osprotocol._lifecycle.holds import RESTORED, attention_for, meant_by
+from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request, meant_by
 from osprotocol._lifecycle.notices import (
     with_problem,
 )
@@ -413,6 +413,10 @@ def _close_with_answer(
 
 
 def _check_attention_answer(transition: Transition, request: RequestState, answer: Any) -> None:
+    if is_undo_request(request):  # no code receives the result of an undo, so a skip needs no value
+        if _action(answer) not in ("retry", "skip"):
+            raise InvalidAnswerError(transition.state.id, request.id, (("$", 'must be "retry" or "skip"'),))
+        return
     allowed = ["retry"]
     if request.position is not None:
         allowed.append("skip")

@@ -47,7 +47,7 @@ _RARE = (
     *("cancel", "cancel_at", "cancel_deadline", "cancel_by", "cancel_reason", "successor", "error", "policy"),
     *("progress_current", "progress_total", "progress_message", "line", "placed_at", "limit_source", "chapter"),
     *("children_moving", "children_waiting", "deaths", "trace_context", "format", "abandoned_step", "retrying"),
-    *("children_paused_at", "active_periods"),
+    *("children_paused_at", "active_periods", "saga"),
 )
 """Columns of runs that most commits leave alone. Each column that is sent costs both sides about as much as a row."""
 _OPTIONAL = (

@@ -130,6 +130,7 @@ CREATE TABLE runs (
   children_paused_at INTEGER,
   active_periods TEXT,
   start_functions TEXT,
+  saga TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
