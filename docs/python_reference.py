@@ -24,7 +24,7 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
         osprotocol,
         ("workflow", "step", "task", "lifespan", "on_start", "around_step", "Workflow", "Step", "Task", "Run"),
     ),
-    ("Inside a workflow", osprotocol, ("current_context", "Context", "Call")),
+    ("Inside a workflow", osprotocol, ("current_context", "Context", "Saga", "Call")),
     ("Inside a step", osprotocol, ("current_step", "CurrentStep", "StepCodec")),
     ("Connect", osprotocol, ("connect", "run")),
     ("Without an event loop", osprotocol, ("blocking", "start", "BlockingClient", "BlockingExecution")),
@@ -70,6 +70,7 @@ RETURNED = {"Client": Schedule, "Execution": StreamItem, "RunSnapshot": Retrying
 """A class without a public name, shown after the class whose method returns it."""
 _OBJECTS = {
     "Context": "ctx",
+    "Saga": "saga",
     "CurrentStep": "current_step()",
     "VirtualClient": "client",
     "VirtualClock": "clock",

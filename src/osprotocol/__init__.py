@@ -8,6 +8,7 @@ from osprotocol._definition.hooks import around_step, on_start
 from osprotocol._definition.lifespans import lifespan
 from osprotocol._foundation.version import __version__
 from osprotocol._run import Run
+from osprotocol._saga import Saga
 from osprotocol.codec import StepCodec
 from osprotocol.connect import connect, run
 from osprotocol.context import Call, Context, CurrentStep, current_context, current_step
@@ -67,6 +68,7 @@ __all__ = [
     "RunOptionsDict",
     "RunSnapshot",
     "RunStatus",
+    "Saga",
     "Step",
     "StepCodec",
     "StepRecord",

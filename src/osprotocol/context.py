@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Pr
 
 from osprotocol._definition import transactions
 from osprotocol._lifecycle.labels import RunLabels
+from osprotocol._saga import Saga
 from osprotocol.errors import InvalidOptionError, NoClientError
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -511,6 +512,23 @@ class Context(ABC):
 
         Raises:
             InputExpiredError: no call arrived in time.
+        """
+        raise NotImplementedError
+
+    def saga(self) -> Saga:
+        """Return a block whose undos run, newest first, after an exception, a graceful cancel or the run's timeout.
+
+        ```python
+        async with ctx.saga() as saga:
+            saga.undo(refund, number)
+            await ctx.step(charge, number)
+            await ctx.step(ship, number)
+        ```
+
+        Then the exception continues. If it ends the attempt, a retry executes the whole block again, with new
+        idempotency keys. If an undo fails for good, the run asks for attention.
+
+        Survives a crash: the undos, and how far they have got.
         """
         raise NotImplementedError
 

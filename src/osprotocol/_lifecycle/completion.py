@@ -19,7 +19,7 @@ from osprotocol._lifecycle.commands import (
 )
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
 from osprotocol._lifecycle.holds import RESTORED, attention_for
-from osprotocol._lifecycle.policy import backoff_us
+from osprotocol._lifecycle.policy import Policy, backoff_us
 from osprotocol._lifecycle.retries import note_failure
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.transition import Transition
@@ -142,10 +142,15 @@ def set_saga(transition: Transition, command: SetSaga) -> None:
 
 def cut_off_cleanup(transition: Transition) -> None:
     """End a cancelled run whose time for cleanup is over."""
-    limit_ms = transition.policy.graceful_timeout_ms
+    end_cancelled(transition, None, None, cut_off_problem(transition.policy))
+
+
+def cut_off_problem(policy: Policy) -> UnfinishedCleanup | None:
+    """Return what such a run reports."""
+    limit_ms = policy.graceful_timeout_ms
     problem = f"it was cut off after {limit_ms / 1_000:g} s; allow more time with Cancel(graceful_timeout_ms=...)"
     is_forced = limit_ms == 0
-    end_cancelled(transition, None, None, None if is_forced else UnfinishedCleanup(problem))
+    return None if is_forced else UnfinishedCleanup(problem)
 
 
 def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_confirmed: bool = False) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -13,11 +13,14 @@ from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.completion import cut_off_problem
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
+from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
@@ -105,6 +108,16 @@ class Completer:
         elif cancellation.is_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished))
+
+    def end_cut_off(self, attempt: Attempt) -> None:
+        """End a cancelled run whose code was halted, so that only the undos of its sagas ran."""
+        claim = attempt.claim
+        policy = parse_policy(claim.state.policy)
+        has_timed_out = claim.state.timed_out and policy.on_timeout == "fail"  # that runs no other cleanup anyway
+        attempt.residence.leave(None)
+        self._finish(
+            attempt, c.EndCancelled(claim.epoch, unfinished=None if has_timed_out else cut_off_problem(policy))
+        )
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
         """End the attempt's chapter, and let the run begin the next."""
@@ -215,8 +228,10 @@ class Completer:
         is_due = is_overdue(state) or (due is not None and due <= now)
         if not is_due or attempt.claim.is_over or "timeout" in attempt.residence.verdicts:
             return
-        attempt.residence.set_judging("timeout", True)
         policy = parse_policy(state.policy)
+        if policy.on_timeout == "fail" and _rolls_back_first(attempt):
+            return
+        attempt.residence.set_judging("timeout", True)
         callback = self._callbacks.function_of(attempt, "timeout", "on_timeout_callback")
 
         def passed(operation: Operation) -> None:
@@ -227,22 +242,7 @@ class Completer:
                 self._callbacks.enqueue(attempt.claim.id, attempt.claim.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
-            self._host.running.record_now(self._host.running.of(attempt.claim.key))
-            if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
-                for step in self._host.running.of(attempt.claim.key):
-                    step.stop()
-                await attempt.cancellation.outlast_threads()
-                if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
-                    return
-            await self._host.processes.stop_steps_of([attempt.gate])
-            error = RunTimedOutError(attempt.claim.id, policy.timeout_ms or 0, state.attempt)
-            command = await self._failure(attempt, error)
-            is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.gate.is_paused
-            if not (is_cleaning_up or attempt.claim.is_over):
-                self._logs.flush()
-                for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
-                    self._host.running.parts.discard(parts)
-                attempt.residence.leave(command._replace(is_timeout=True), passed)
+            await self._fail_for_timeout(attempt, passed)
             return
         attempt.claim.log("warning", f"the run is over its timeout of {policy.timeout_ms} ms")
 
@@ -254,6 +254,43 @@ class Completer:
             return decision
 
         attempt.out.transact(record_timeout, passed)
+
+    async def _fail_for_timeout(self, attempt: Attempt, passed: Callable[[Operation], None]) -> None:
+        self._host.running.record_now(self._host.running.of(attempt.claim.key))
+        if attempt.cancellation.threads and attempt.cancellation.has_concurrency_limit():
+            for step in self._host.running.of(attempt.claim.key):
+                step.stop()
+            await attempt.cancellation.outlast_threads()
+            if attempt.claim.state.cancel == "cancelling" or attempt.claim.is_over:
+                return
+        await self._host.processes.stop_steps_of([attempt.gate])
+        timeout_ms = parse_policy(attempt.claim.state.policy).timeout_ms or 0
+        error = RunTimedOutError(attempt.claim.id, timeout_ms, attempt.claim.state.attempt)
+        command = await self._failure(attempt, error)
+        is_cleaning_up = attempt.cancellation.is_cleaning_up and not attempt.gate.is_paused
+        if not (is_cleaning_up or attempt.claim.is_over):
+            self._logs.flush()
+            for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
+                self._host.running.parts.discard(parts)
+            attempt.residence.leave(command._replace(is_timeout=True), passed)
+
+
+def _rolls_back_first(attempt: Attempt) -> bool:
+    """Halt an attempt that has timed out in a `ctx.saga`. Return whether its failure has to wait for `end_halted`."""
+    if attempt.sagas is None and attempt.claim.state.format < SAGAS:
+        return False
+    if attempt.claim.phase is Phase.LOADING:
+        return True  # the timeout is checked again when its journal is read
+    may_reach_block = not attempt.cursor.is_caught_up and attempt.history.has_open_saga
+    if not (may_reach_block or (attempt.sagas is not None and attempt.sagas.has_open_block)):
+        return False
+    from osprotocol._runtime.operations.sagas.supervisor import supervisor_of  # see `Worker.start_code`
+
+    if not (attempt.gate.is_halted or attempt.claim.state.timed_out):
+        attempt.out.send(c.PassTimeout(attempt.claim.epoch))
+    supervisor_of(attempt).halt("timeout")
+    attempt.pump()
+    return True
 
 
 def _requested_delay_ms(attempt: Attempt, error: Exception) -> int | None:

@@ -243,6 +243,13 @@ class Worker:
                 self._completer.end_with_result(attempt, result)
         self._free_slot(attempt.claim)
 
+    def end_halted(self, attempt: Attempt) -> None:
+        """End an attempt that is out of time, now that the undos of its sagas have run."""
+        if attempt.claim.state.cancel == "cancelling":
+            self._completer.end_cut_off(attempt)
+        else:
+            self.check_timeout(attempt)
+
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unload the code of an attempt, and end the attempt with an error."""
         attempt.residence.leave(None)

@@ -6,10 +6,11 @@ time that it has received all recorded outcomes. Workers and `osp check` both ge
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, is_past
+from osprotocol._lifecycle.saga_records import SAGA, UNDO_REGISTERED
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.compat.old_journals import is_answer_passed
@@ -28,13 +29,17 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
 
     Those that the journal itself has left behind do not count: the losers of races, and what a release passed over.
     Nor do those that a failure interrupted, if the code is the same: its next attempt may take another path.
-    Likewise, a step that a stop interrupted counts only after an edit.
+    Likewise, a step that a stop interrupted counts only after an edit. A registered undo always counts.
     """
     recorded = caller.history.recorded
     unfinished = (record for record in recorded.values() if record.completed is None)
     found = {record.position: record for record in unfinished if not _may_take_other_path(caller, record)}
     has_later_records = bool(found) and next(iter(found)) != next(reversed(recorded))
-    return _not_left_behind(caller.history, found) if has_later_records else found
+    if has_later_records:
+        found = _not_left_behind(caller.history, found)
+    if caller.history.counts[UNDO_REGISTERED]:
+        found |= {position: record for position, record in recorded.items() if record.last.type == UNDO_REGISTERED}
+    return found
 
 
 def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
@@ -47,7 +52,7 @@ def _may_take_other_path(caller: Caller, unfinished: Recorded) -> bool:
 
 
 def _not_left_behind(history: History, unfinished: dict[str, Recorded]) -> dict[str, Recorded]:
-    operations = {position for position, record in history.recorded.items() if record.kind != "value"}
+    operations = {position for position, record in history.recorded.items() if record.kind not in ("value", SAGA)}
     groups = {group for position in operations for group in groups_around(position)}
     reached = furthest(operations)
     found = {}
@@ -77,10 +82,17 @@ def is_stuck(cursor: ReplayCursor, scheduler: Scheduler) -> bool:
 
 def _is_passed(branches: Iterable[Branch], position: str) -> bool:
     """Return whether the innermost live branch around a position has reached or passed it."""
-    around = (one for one in branches if position.startswith(one.prefix))
-    branch = max(around, key=lambda one: len(one.prefix))
-    number, is_in_group, _ = position.removeprefix(branch.prefix).partition(".")
-    return branch.count > int(number) or (branch.count == int(number) and not (is_in_group and branch.hosted))
+    around = (level for branch in branches for level in _levels_of(branch) if position.startswith(level[0]))
+    prefix, count, is_inside = max(around, key=lambda level: len(level[0]))
+    number, is_in_group, _ = position.removeprefix(prefix).partition(".")
+    return count > int(number) or (count == int(number) and not (is_in_group and is_inside))
+
+
+def _levels_of(branch: Branch) -> Iterator[tuple[str, int, bool]]:
+    """Yield its prefixes, how many operations it has called under each, and whether code still runs in the last."""
+    for prefix, count in branch.outside:
+        yield prefix, count, True
+    yield branch.prefix, branch.count, branch.hosted is not None
 
 
 def account_for_unread(journal: Journal, position: str, stop: Callable[[Difference], None]) -> None:

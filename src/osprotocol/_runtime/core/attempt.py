@@ -6,6 +6,7 @@ in the order in which the outcomes entered the journal. Live and replayed outcom
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
@@ -25,7 +26,7 @@ from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.attention import stop_for, untried_codes
 from osprotocol._runtime.core.branches import Branch, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
-from osprotocol._runtime.core.claim import Claim, Owner
+from osprotocol._runtime.core.claim import Claim, Owner, StepRef
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, abandoned, drive
 from osprotocol._runtime.core.gate import Gate
@@ -78,6 +79,9 @@ class Host(Owner, Protocol):
     def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unwind the code of an attempt, and end the attempt with an error."""
 
+    def end_halted(self, attempt: Attempt) -> None:
+        """End an attempt that is out of time, now that the undos of its sagas have run."""
+
     def diagnose(self, attempt: Attempt, difference: Difference) -> None:
         """Rehearse the run of an attempt that has met a difference, and then release or stop it."""
 
@@ -107,6 +111,26 @@ class Host(Owner, Protocol):
         """Keep options with functions for as long as this process lives."""
 
 
+class Sagas(Protocol):
+    """The open blocks of `ctx.saga`; see `operations/sagas/supervisor.py`."""
+
+    @property
+    def has_open_block(self) -> bool: ...
+
+    def is_in_block(self, position: str) -> bool: ...
+
+    def add_thread(self, step: StepRef, ended: asyncio.Future[Any]) -> None:
+        """Note the abandoned thread of a step, which undos may have to wait for."""
+
+    def advance(self) -> bool:
+        """Do what is due after the replay, and return whether that resumes a branch or ends the attempt."""
+
+    def replay_halt(self) -> bool:
+        """If the next record is of a rollback that the code did not begin itself, start that and return True."""
+
+    async def close_leftovers(self, root: Branch) -> None: ...
+
+
 class Attempt:
     """The execution of a claimed run. It lives on the event loop, and writes only through the writer.
 
@@ -116,6 +140,7 @@ class Attempt:
         intercept: for `testing.verify`: returns the definition to execute for a step.
         assumed: the patches that a rehearsal takes without a record.
         task_result: the JSON and the value that a task's step returned, if its run can store the same JSON.
+        sagas: None until its code calls `ctx.saga`.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
@@ -136,6 +161,7 @@ class Attempt:
         self.cancellation = Cancellation(self.journal, self.gate)
         self.diagnostics = Diagnostics(self.scheduler)
         self.caller = Caller(workflow, state.id, history, cursor, self.out, worker.variables, hosted_code)
+        self.sagas: Sagas | None = None
         self._agenda: Agenda | None = None
         self._locals: dict[type, Any] = {}
 
@@ -318,12 +344,19 @@ class Attempt:
             return
         if not self.cursor.is_caught_up:
             self._replay_next()
+        elif self.sagas is not None and self.sagas.advance():
+            return
         elif scheduler.busy and not (scheduler.deliveries or gate.waiting or self._agenda or gate.holds):
             return  # it only waits for a step or a commit
-        elif self.diagnostics.error is not None:
+        elif self.diagnostics.error is not None and not self._owes_undos:
             self._on_idle()
         else:
             self._deliver_new()
+
+    @property
+    def _owes_undos(self) -> bool:
+        """Whether a misuse must not end the attempt yet. The code gets it at its next operation, and rolls back."""
+        return self.sagas is not None and self.sagas.has_open_block
 
     def _deliver_new(self) -> None:
         scheduler, gate = self.scheduler, self.gate
@@ -354,7 +387,7 @@ class Attempt:
         elif position in scheduler.waits:
             cursor.advance()
             scheduler.resolve(scheduler.waits[position], self.history.recorded[position].completed)
-        else:
+        elif self.sagas is None or not self.sagas.replay_halt():
             with suppress(Unwind):  # the store has failed
                 if is_stuck(cursor, scheduler):
                     self.stop_if_unclaimed("it is waiting for something else")
@@ -391,9 +424,10 @@ class Attempt:
 
     def _on_idle(self) -> None:
         is_cancelling = "cancel" in self.gate.holds or "cancel" in self.residence.verdicts
-        if self.scheduler.busy or self.scheduler.foreign or is_cancelling or is_overdue(self.claim.state):
+        is_timing_out = is_overdue(self.claim.state) and not self.gate.is_halted
+        if self.scheduler.busy or self.scheduler.foreign or is_cancelling or is_timing_out:
             return
-        if self.diagnostics.error is not None and not self.gate.is_paused:
+        if self.diagnostics.error is not None and not (self.gate.is_paused or self._owes_undos):
             self.worker.fail_attempt(self, self.diagnostics.error)
         else:
             self.residence.rest()

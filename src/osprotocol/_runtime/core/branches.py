@@ -23,7 +23,8 @@ from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import Twin
 
 BESIDE = "__osp_beside__"
-"""An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up."""
+"""An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up.
+An error that has left blocks of `ctx.saga` also has their positions there."""
 
 
 _SHIELDED = ("ctx.step", "ctx.start")
@@ -60,6 +61,10 @@ class StopWait(Wait):
     """The wait of a branch whose step was told to stop, and has. Only the run's timeout or cancel ends it."""
 
 
+class RollbackWait(Wait):
+    """The wait of code that leaves a block of `ctx.saga` for its undos. It outlasts a cancel."""
+
+
 class HostedCode(Protocol):
     """The code of a `ctx.host`, which creates its own tasks; see `hosting/hosted.py`."""
 
@@ -92,7 +97,10 @@ class BranchGroup:
         lag: in a race, how late the last outcome was delivered, in microseconds.
         event: the number of the event that recorded that outcome.
         has_code: one of several branches is more than a single operation.
+        is_rollback: its only branch runs the undos of a `ctx.saga`.
     """
+
+    is_rollback = False
 
     def __init__(self, position: str, size: int, *, stops: bool, is_race: bool) -> None:
         self.position, self.size, self.stops, self.is_race = position, size, stops, is_race
@@ -137,6 +145,7 @@ class Branch:
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
         twins: return the twins that the records of its steps carry.
+        outside: for each block of `ctx.saga` that it is in, from the outermost, its `prefix` and `count` around that.
     """
 
     prefix: str
@@ -154,6 +163,7 @@ class Branch:
     is_withdrawn: bool = False
     hosted: HostedCode | None = None
     last_wait: tuple[int, int] | None = None
+    outside: tuple[tuple[str, int], ...] = ()
     # These belong to the scheduler.
     task: asyncio.Task[Any] | None = None
     wait: Wait | None = None
@@ -167,6 +177,31 @@ class Branch:
     def move_to(self, position: str) -> None:
         """Begin again as the branch whose first operation has that position."""
         self.prefix, self.count = position[:-1], 0
+
+    def enter_block(self, prefix: str) -> None:
+        """Give its next operations positions inside its newest one."""
+        self.outside += ((self.prefix, self.count),)
+        self.prefix, self.count = prefix, 0
+        self.last_wait = None
+
+    def leave_block(self) -> None:
+        """Continue after the innermost block. If it got its cancel in there, what follows is still its cleanup."""
+        was_cancelled_inside = self.cancelled_at.startswith(self.prefix)
+        self.prefix, self.count = self.outside[-1]
+        self.outside = self.outside[:-1]
+        self.last_wait = None
+        if was_cancelled_inside:
+            self.note_cancel()
+
+    @property
+    def own_prefix(self) -> str:
+        """Its `prefix` outside of all blocks."""
+        return self.outside[0][0] if self.outside else self.prefix
+
+    @property
+    def rolls_back(self) -> bool:
+        """Whether it runs the undos of a `ctx.saga`."""
+        return self.group is not None and self.group.is_rollback
 
     def begin(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         """Note what its task has begun to run."""
@@ -228,6 +263,11 @@ class Branch:
         self.is_withdrawn = True
         self.task.cancel()
 
+    def end_withdrawal(self) -> None:
+        """Let it execute further steps after one was withdrawn."""
+        self.is_withdrawn = False
+        self.uncancel()
+
     @property
     def has_pending_cancel(self) -> bool:
         """Whether its task was cancelled, and that was not taken back."""
@@ -264,7 +304,7 @@ class Branch:
         """Note that it will not win its races. Return False, and note nothing, if no other branch can win one."""
         entries, branch = [], self
         while branch.group is not None and branch.parent is not None and not branch.cancelled_at:
-            entries += [(branch.group, branch.prefix)] if branch.group.is_race else []
+            entries += [(branch.group, branch.own_prefix)] if branch.group.is_race else []
             branch = branch.parent
         for count, (group, prefix) in enumerate(entries, 1):
             if len(group.held_back | {prefix}) < group.size:

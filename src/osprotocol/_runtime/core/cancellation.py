@@ -167,7 +167,7 @@ class Cancellation:
         """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
         if branch.is_stopped and self.is_held_back:
             raise BranchStopped  # as in a replay, where the step does not begin again
-        await self._scheduler.wait_on(branch, StopWait(), is_busy=not self.is_held_back)
+        await self._scheduler.wait_on(branch, StopWait(), is_busy=not (self.is_held_back or self._gate.is_halted))
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
@@ -308,6 +308,8 @@ class Cancellation:
 
     def predecessor_of(self, branch: Branch) -> Straggler | None:
         """Return a straggler that the next operation of a branch has to wait for."""
+        if branch.rolls_back:
+            return None  # it waits for the work of its block, and never gives up by itself
         position, stragglers = branch.position, self.stragglers
         # The cleanup inside a straggler waits only for what is inside it too, or two would wait for each other.
         stopped = {one.position for one in stragglers} if "." in position else ()

@@ -14,9 +14,12 @@ _RETRY_DELAYS_US = 3_600 * US_PER_S
 """Under the default limit, the retry delays of steps do not count until they add up to this."""
 
 
+def _has_default_limit(state: RunState) -> bool:
+    return parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
+
+
 def _allowed_delays_us(state: RunState) -> int:
-    has_default_limit = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
-    return _RETRY_DELAYS_US if has_default_limit else 0
+    return _RETRY_DELAYS_US if _has_default_limit(state) else 0
 
 
 class CleanupClock:
@@ -31,8 +34,18 @@ class CleanupClock:
         self.period_us = parse_policy(out.claim.state.policy).graceful_timeout_ms * US_PER_MS
         self._delays_left_us = _allowed_delays_us(out.claim.state)
         self._delayed_until = 0
+        self._restarted_at = 0
         self.shield_ends_at: int | None = None
         self._alarm: Timer | None = None
+
+    @property
+    def is_set_by_program(self) -> bool:
+        """Whether the run has a ``graceful_timeout_ms`` of its own."""
+        return not _has_default_limit(self._claim.state)
+
+    def deadline_after(self, since: int) -> int:
+        """Return when the time is up for a cleanup that has no stored deadline, because a `ctx.saga` is open."""
+        return max(since, self._restarted_at, self._delayed_until) + self.period_us
 
     def begin_shield(self) -> None:
         """Start the period of the shielded code. `restart` stores that."""
@@ -50,6 +63,7 @@ class CleanupClock:
             period_us = self.period_us if abandoned_step is None else NEVER_US
             until = max(until, self._claim.owner.clock.now()) + period_us
             self._end_shield_at(until)
+        self._restarted_at = max(until, self._claim.owner.clock.now()) + (0 if abandoned_step is None else NEVER_US)
         self._out.send(c.AwaitStopped(self._claim.epoch, abandoned_step, until))
 
     def exclude_retry_delay(self, until: int) -> None:

@@ -13,10 +13,10 @@ from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
-Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt"]
+Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch", "check", "interrupt", "halt"]
 """Beside the holds of the run itself: its worker stops; its cancel is not delivered yet; a cancel spreads among the
 tasks of a `ctx.host`; its code does not fit the journal; it is only replayed, for `osp check`; `osp run` asks
-what to do after Ctrl-C."""
+what to do after Ctrl-C; it ends as soon as the undos of its sagas have run."""
 _PAUSES = frozenset((*get_args(Hold), "shutdown"))
 _NONE: frozenset[Reason] = frozenset()
 QUIET_ROUNDS = 25
@@ -55,12 +55,27 @@ class Gate:
         before, self._stored = self._stored, hold_on(state)
         if self._stored is None and state.due_at is not None and is_out_of_time(state, self._claim.owner.clock.now()):
             self._stored = "timeout"
+        if self._stored == "timeout" and self.is_halted:
+            self._stored = None  # the undos outlast it
         if before is not None:
             self.hold(before, applies=False)
         if self._stored is not None:
             self.hold(self._stored)
         if "interrupt" in self.holds:
             self.set_interrupted(True)
+
+    def halt(self) -> None:
+        """From now on, let only the branches pass that run undos."""
+        self.hold("halt")
+        self.update()
+
+    @property
+    def is_halted(self) -> bool:
+        """See `halt`."""
+        return "halt" in self.holds
+
+    def _is_shut_out(self, branch: Branch) -> bool:
+        return self.is_halted and not branch.rolls_back
 
     def set_interrupted(self, is_interrupted: bool) -> None:
         """Hold the run after Ctrl-C, or let it continue. The cleanup of a cancel is not held: it has a deadline."""
@@ -84,7 +99,7 @@ class Gate:
 
     def is_blocked(self, branch: Branch) -> bool:
         """Return whether the branch may start nothing now, even if everything is committed."""
-        if self.holds and (not self.is_open or self._awaits_cancel(branch)):
+        if self.holds and (not self.is_open or self._awaits_cancel(branch) or self._is_shut_out(branch)):
             return True
         if self._claim.is_over or not self._cursor.is_caught_up:
             return True
@@ -93,7 +108,8 @@ class Gate:
     @property
     def is_open(self) -> bool:
         """Whether the holds let any branch pass."""
-        return not self.holds or (self.is_shielded is not None and self.holds == {"cancel"})
+        holds = self.holds and self.holds - {"halt"}
+        return not holds or (self.is_shielded is not None and holds == {"cancel"})
 
     def _awaits_cancel(self, branch: Branch) -> bool:
         return self.is_shielded is not None and not self.is_shielded(branch)
@@ -115,6 +131,8 @@ class Gate:
 
     def enqueue(self, branch: Branch | None = None) -> Wait:
         """Return a wait that `admit` resolves."""
+        if branch is not None and self._is_shut_out(branch):
+            return Wait()  # never admitted
         if branch is not None and self._awaits_cancel(branch):
             self._exposed.append(Wait())
             return self._exposed[-1]

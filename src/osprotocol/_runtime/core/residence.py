@@ -39,6 +39,7 @@ class Residence:
 
     verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
     progress: MapProgress | None = None
+    _pins: frozenset[object] = frozenset()
     _upcoming: Upcoming | None = None
     _linger: asyncio.TimerHandle | None = None
 
@@ -88,7 +89,7 @@ class Residence:
         may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
         if gate.holds & {"shutdown", "queue"}:
             self.park_now()
-        elif may_linger or self._keeps_cleanup():
+        elif may_linger or self._pins or self._keeps_cleanup():
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")
@@ -99,6 +100,16 @@ class Residence:
         # Cleanup whose request is about to be rejected would be claimed again at once, for ever.
         elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
+
+    def pin(self, reason: object) -> None:
+        """Keep the run from being parked for waiting, because this pass knows something that the next would not."""
+        self._pins |= {reason}
+
+    def unpin(self, reason: object) -> None:
+        """Remove a reason. The next `rest` decides anew."""
+        self._pins -= {reason}
+        if not self._claim.is_over:
+            self.activate()
 
     def _keeps_cleanup(self) -> bool:
         """Return whether a cleanup has a timer. Parked, it would be claimed again at once, with a new deadline."""
@@ -127,7 +138,7 @@ class Residence:
     def park(self) -> None:
         """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
         claim, scheduler = self._claim, self.scheduler
-        if self._keeps_cleanup():
+        if self._pins or self._keeps_cleanup():
             return
         self._stop_lingering()
         if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._cursor.is_over:

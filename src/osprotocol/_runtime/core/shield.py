@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator
 from types import FrameType
 
-from osprotocol._runtime.core.branches import Branch, Join, StopWait
+from osprotocol._runtime.core.branches import Branch, Join, RollbackWait, StopWait
 from osprotocol._runtime.core.cleanup import (
     application_frames,
     frames_of,
@@ -41,6 +41,8 @@ class Shield:
 
     def covers(self, branch: Branch) -> bool:
         """Return whether the current operation of a branch is part of a cleanup."""
+        if branch.rolls_back:
+            return True
         if branch.position in self._exposed or type(branch.wait) is StopWait:
             return False
         frames = list(_frames_around(branch))
@@ -102,7 +104,9 @@ def interrupted_cleanup(scheduler: Scheduler) -> str | None:
 
 
 def _leaves(scheduler: Scheduler) -> list[Branch]:
-    return [branch for branch in scheduler.branches.values() if type(branch.wait) is not Join]
+    """Return the branches whose own operations a cancel interrupts."""
+    branches = scheduler.branches.values()
+    return [branch for branch in branches if type(branch.wait) not in (Join, RollbackWait) and not branch.rolls_back]
 
 
 def _frames_around(branch: Branch | None) -> Iterator[FrameType]:

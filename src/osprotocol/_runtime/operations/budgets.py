@@ -33,6 +33,8 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     Raises:
         Unwind, BranchStopped: as `Attempt.pass_boundary`.
     """
+    if branch.rolls_back:
+        return None  # the budget may be why it does
     while is_limited(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
         spent, parent = used_up(attempt.claim.state), attempt.claim.state.parent_id
         if spent is None and parent is not None:

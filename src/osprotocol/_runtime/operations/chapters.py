@@ -14,6 +14,7 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
+from osprotocol.errors import InvalidOptionError
 
 _NAME = "continue_with"
 
@@ -23,8 +24,11 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
 
     Raises:
         InvalidValueError: the arguments do not fit the workflow's parameters.
+        InvalidOptionError: it is inside a block of `ctx.saga`.
         ChapterEnded: in every other case.
     """
+    if attempt.sagas is not None and attempt.sagas.is_in_block(branch.position):
+        raise InvalidOptionError("ctx.continue_with", "would lose the undos of ctx.saga(); call it after the block")
     data, losses = attempt.claim.workflow.parameters.dump_with_losses(args, kwargs)
     attempt.out.require_format_of(data)
     position = branch.next_position()

@@ -45,6 +45,7 @@ from osprotocol._runtime.operations.starts import start_run
 from osprotocol._runtime.operations.steps import execute_step
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import WHOLE_RUN, CountedDraws
+from osprotocol._saga import Saga
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, has_large_value
 from osprotocol.context import Context
@@ -246,6 +247,13 @@ class EmbeddedContext(Context):
         workflow, args, kwargs = workflow_call(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.start", start_run, workflow, args, kwargs)
 
+    # ----------------------------------------------------------------- sagas
+
+    def saga(self) -> Saga:
+        from osprotocol._runtime.operations.sagas.saga import EmbeddedSaga  # many workers never need it
+
+        return EmbeddedSaga(self._attempt, called("ctx.saga"))
+
     # -------------------------------------------------------------- chapters
 
     def continue_with(self, *args: Any, **kwargs: Any) -> ContextOperation:
@@ -443,5 +451,7 @@ async def execute(attempt: Attempt) -> Any:
     finally:
         if attempt.residence.progress is not None:
             attempt.residence.progress.flush_report()
+        if attempt.sagas is not None and not attempt.claim.is_over:
+            await attempt.sagas.close_leftovers(root)
         if attempt.cancellation.stragglers and not attempt.claim.is_over:
             await attempt.cancellation.wait_before_end(root, attempt.agenda)

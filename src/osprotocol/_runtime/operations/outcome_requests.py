@@ -51,7 +51,7 @@ class OutcomeRequest(RequestWait):
         self._secrets = secrets_of_type(result.annotation)
         # The note of secrets in the payload covers the answer too.
         self._payload = with_mark(encode(payload), self._secrets and {"properties": {"value": ALL_SECRET}})
-        self._is_cleanup = attempt.cancellation.is_delivered
+        self._is_cleanup = attempt.cancellation.is_delivered or branch.rolls_back
 
     async def ask(self, *, is_opened: bool) -> Choice:
         """Return what the person has chosen."""

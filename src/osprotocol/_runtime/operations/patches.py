@@ -86,7 +86,7 @@ class Patch:
 
     def _remember(self, line: _Line, branch: Branch, answer: bool) -> None:
         self._first = line
-        for prefix in (branch.prefix, None):
+        for prefix in (branch.own_prefix, None):
             self._answers[prefix].append(answer)
 
     def _follow_first_line(self, attempt: Attempt, position: str, line: _Line, earlier: set[bool]) -> bool:
@@ -113,9 +113,9 @@ class Patch:
 
     def _unread(self, line: _Line, branch: Branch | None) -> set[bool]:
         """Return the answers that another line has to agree with."""
-        while branch is not None and branch.prefix not in self._answers:
+        while branch is not None and branch.own_prefix not in self._answers:
             branch = branch.parent
-        prefix = None if branch is None else branch.prefix
+        prefix = None if branch is None else branch.own_prefix
         answers, read = self._answers[prefix], self._read.get((line, prefix), 0)
         self._read[line, prefix] = len(answers)
         return set(answers[read:] or answers[-1:])

@@ -48,13 +48,12 @@ class RequestWait(ABC):
         existing = None
         if is_opened:
             existing = await self._find_existing()
-        else:
+        elif not self.branch.rolls_back:
             # Checked here, where the error cannot arrive after the run has left memory.
             check_open_request_limit(attempt.claim.id, scheduler.awaited_requests)
         scheduler.listen(self.position, self._on_closed)
         if existing is None or existing.status == "cancelled":
-            # The commit may bring the outcome: a message may already be stored.
-            attempt.out.transact(self.open, scheduler.expect(self._on_opened, is_busy=False, for_outcome=True))
+            self._send_opening()
         else:
             self._on_found(existing)
         return await scheduler.outcome(self.branch, self.position, self._wait, is_request=True)
@@ -73,6 +72,11 @@ class RequestWait(ABC):
 
     def before_delivery(self, request: RequestState, moment: Moment) -> None:  # noqa: B027 - it is optional
         """Note that the outcome of the closed request is about to be delivered."""
+
+    def _send_opening(self) -> None:
+        # The commit may bring the outcome: a message may already be stored.
+        done = self.attempt.scheduler.expect(self._on_opened, is_busy=False, for_outcome=True)
+        self.attempt.out.transact(self.open, done)
 
     async def _find_existing(self) -> RequestState | None:
         request = newest_in_state(self.attempt.claim.state, self.position)
@@ -104,10 +108,12 @@ class RequestWait(ABC):
             self._on_found(request)
 
     def _on_found(self, request: RequestState | None) -> None:
-        if request is None or request.status in ("open", "cancelled"):
+        if request is None or request.status == "open" or not self.is_waiting:
             return
-        if self.is_waiting:
+        if request.status != "cancelled":
             self.on_decided(request)
+        elif self.branch.rolls_back:  # the cancel that has closed it does not end this wait
+            self._send_opening()
 
 
 def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment:

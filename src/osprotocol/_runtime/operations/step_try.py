@@ -129,8 +129,8 @@ class Try:
 
     @property
     def is_cancelled(self) -> bool:
-        """Whether the run's code has received a cancel since the try began."""
-        return self._call.attempt.cancellation.is_delivered and not self._is_cleanup
+        """Whether the run's code has received a cancel since the try began. None reaches an undo."""
+        return self._call.attempt.cancellation.is_delivered and not (self._is_cleanup or self._call.branch.rolls_back)
 
     @property
     def is_stopped(self) -> bool:
@@ -244,7 +244,7 @@ class Try:
         branch.uncancel()
         if step.timeout_error is not None:
             raise step.timeout_error from None
-        if attempt.cancellation.is_delivered:
+        if attempt.cancellation.is_delivered and not branch.rolls_back:
             return
         if branch.is_withdrawn:
             raise Withdrawn from None
@@ -253,8 +253,8 @@ class Try:
         raise RuntimeError(f"the step cancelled itself: {error}") from error
 
     def _on_error(self, step: RunningStep) -> None:
-        attempt = self._call.attempt
-        if self._call.branch.is_withdrawn and not attempt.cancellation.is_delivered:
+        attempt, branch = self._call.attempt, self._call.branch
+        if branch.is_withdrawn and (branch.rolls_back or not attempt.cancellation.is_delivered):
             raise Withdrawn from None
         if is_worker_stopping(attempt):
             attempt.worker.running.record_now((step,))
@@ -315,7 +315,12 @@ class Try:
         is_unwanted = call.branch.is_withdrawn or self.is_cancelled or self.is_stopped  # or else it timed out
         if is_unwanted and not self._has_thread:
             withdraw_start(call)
-        if not attempt.claim.is_over and (is_unwanted or attempt.cancellation.has_concurrency_limit()):
+        if attempt.claim.is_over:
+            return
+        if attempt.sagas is not None:
+            attempt.sagas.add_thread((call.name, call.position), future)
+        has_successor_in_code = is_unwanted and not (call.branch.rolls_back or attempt.gate.is_halted)
+        if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
             attempt.cancellation.add_thread(call.position, call.name, future)
 
     def _record_late(self, done: asyncio.Future[Any]) -> None:

@@ -61,7 +61,7 @@ async def execute_step(
     # Execute it.
     originals = call.watch_arguments()
     try:
-        return await _execute(call, earlier.failures)
+        return await execute_tries(call, earlier.failures)
     finally:
         call.end_execution(originals)
 
@@ -117,7 +117,7 @@ def _result_of(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool 
     raise failure_of(call, decode(outcome.value))
 
 
-async def _execute(call: StepCall, failures: int) -> Any:
+async def execute_tries(call: StepCall, failures: int) -> Any:
     """Try a step until it finishes or fails for good."""
     attempt = call.attempt
     slots = await _prepare(call)

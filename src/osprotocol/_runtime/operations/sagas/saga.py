@@ -1,0 +1,238 @@
+"""The `Saga` that the embedded engine gives to workflow code.
+
+Entering a block, registering an undo and ending normally do not suspend the code. So no other branch can win a race
+between a block's last step and its end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+from collections.abc import Callable
+from functools import partial
+from types import TracebackType
+from typing import Any, Self
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.positions import after, host_of
+from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED, Cause
+from osprotocol._runtime.call_sites import Call, called, location_of
+from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copied, unpacked
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.awaitables import ContextOperation
+from osprotocol._runtime.core.branches import BESIDE, Branch
+from osprotocol._runtime.core.cleanup import frames_of_branch, is_in_cleanup
+from osprotocol._runtime.operations.matching import check_recorded
+from osprotocol._runtime.operations.sagas.block import Block, Undo
+from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN, supervisor_of
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
+from osprotocol._saga import Saga
+from osprotocol._values.json import decode, encode
+from osprotocol.errors import InvalidOptionError
+from osprotocol.workflow import StepDefinition, step_definition
+
+_ENDING = frozenset(("cancel", "timeout", "halt"))
+"""Under these holds, a block neither begins nor completes."""
+
+
+class EmbeddedSaga(Saga):
+    """One use of ``async with ctx.saga()``, which the code has made at `call`."""
+
+    _branch: Branch
+    _was_stopped: bool
+
+    def __init__(self, attempt: Attempt, call: Call) -> None:
+        self._attempt = attempt
+        self._call = call
+        self._supervisor = supervisor_of(attempt)
+        self._block: Block | None = None
+
+    # ----------------------------------------------------------------- entering
+
+    async def __aenter__(self) -> Self:
+        if self._block is not None:
+            raise _misuse(self._call, "was entered twice; call ctx.saga() for each block")
+        branch = self._branch = self._calling_branch(self._call)
+        self._was_stopped = branch.is_stopped and is_in_cleanup(frames_of_branch())
+        await self._let_ending_arrive()
+        position = branch.next_position()
+        self._block = self._supervisor.open(position, self._claim_start(position))
+        branch.enter_block(self._block.body)
+        return self
+
+    def _claim_start(self, position: str) -> int:
+        """Replay or write the first record of the block, and return the number of its body."""
+        attempt = self._attempt
+        recorded = check_recorded(attempt, position, _Edge(STARTED))
+        if recorded is not None:
+            return int(decode(recorded.last.value)["branch"])
+        if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new ctx.saga() before that"):
+            raise Unwind  # before a record, over which repaired code would trip
+        number = attempt.history.saga_branch_at(position)
+        attempt.out.require_format(SAGAS)
+        attempt.journal.record(c.Entry(STARTED, position, SAGA, value=encode({"branch": number})))
+        return number
+
+    def _calling_branch(self, call: Call) -> Branch:
+        branch = self._attempt.enter(call)
+        if branch.task is None or host_of(branch.position):
+            raise _misuse(call, "has no fixed order in code that ctx.host runs; call it in the workflow, before that")
+        return branch
+
+    async def _let_ending_arrive(self) -> None:
+        """At an edge of the block that the journal lacks, first receive a cancel, stop or timeout that is due."""
+        attempt, branch = self._attempt, self._branch
+        position = after(branch.position)
+        if position in attempt.history.recorded:
+            return
+        attempt.gate.update()  # the timeout may have passed since the last commit
+        is_stopped = branch.is_stopped and not self._was_stopped
+        is_doomed = self._supervisor.is_doomed(self._supervisor.block_around(position))
+        if is_stopped or is_doomed or not _ENDING.isdisjoint(attempt.gate.holds):
+            await ContextOperation(attempt, "ctx.saga", partial(Attempt.pass_boundary, durable=False))
+
+    # -------------------------------------------------------------- registering
+
+    def undo(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
+        call, block = called("saga.undo"), self._block
+        branch = self._calling_branch(call)
+        if block is None or not branch.prefix.startswith(block.body):
+            raise _misuse(call, "is outside the block of its saga; call it inside 'async with ctx.saga() as saga:'")
+        if isinstance(fn, partial):
+            fn, args, kwargs = unpacked(fn, args, kwargs)
+        definition = step_definition(fn)
+        _check_callable(call, definition, args, kwargs)
+        arguments = Arguments(args, kwargs)
+        copies = copied(args, kwargs)
+        position = branch.next_position()
+        order = self._claim_undo(_Registration(self._attempt, position, definition, arguments, block))
+        if order is not None:
+            block.undos.append(Undo(order, position, definition, copies, contextvars.copy_context()))
+
+    def _claim_undo(self, registration: _Registration) -> int | None:
+        """Replay or write the record of an undo, and return its `order`; None if it comes too late."""
+        attempt, position = self._attempt, registration.position
+        recorded = check_recorded(attempt, position, registration)
+        if recorded is not None:
+            return recorded.last.number
+        if self._supervisor.is_doomed(registration.block):
+            text = f"the undo {registration.name} does not run, since the rollback began before it was registered"
+            attempt.claim.warn_once(f"{text}; register each undo before its step")
+            return None
+        if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("it has a new undo before that"):
+            raise Unwind
+        attempt.journal.record(registration.entry())
+        return next(self._supervisor.new_orders)
+
+    # ------------------------------------------------------------------ leaving
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        block = self._block
+        if self._attempt.claim.is_over:
+            return  # the run only leaves this process
+        is_own_task = block is not None and self._attempt.scheduler.branch_here() is self._branch
+        if isinstance(error, GeneratorExit) and not is_own_task:
+            return  # asyncio closes an abandoned generator, at no fixed point; see `close_leftovers`
+        if block is None or not is_own_task or self._branch.prefix != block.body:
+            raise _misuse(self._call, LEFT_OPEN)
+        if error is not None:
+            await self._roll_back(block, error)
+            return
+        try:
+            await self._complete(block)
+        except (Exception, asyncio.CancelledError) as late:
+            await self._roll_back(block, late)
+            raise
+
+    async def _complete(self, block: Block) -> None:
+        attempt = self._attempt
+        attempt.enter(self._call)  # raises if the block has misused the context
+        await self._let_ending_arrive()
+        position = self._branch.next_position()
+        if check_recorded(attempt, position, _Edge(COMPLETED)) is None:
+            if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("its saga ends before that"):
+                raise Unwind
+            attempt.journal.record(c.Entry(COMPLETED, position, SAGA, value="{}"))
+        self._supervisor.complete(block)
+        self._branch.leave_block()
+
+    async def _roll_back(self, block: Block, error: BaseException) -> None:
+        """Run the undos. Then raise the run's cancel in place of the error, if that has arrived meanwhile."""
+        self._branch.note_operation("ctx.saga")
+        cancel = await self._supervisor.roll_back(block, self._cause_of(error)).join(self._branch)
+        self._branch.leave_block()
+        vars(error).setdefault(BESIDE, []).append(block.position)  # so that a retry begins the block again
+        if cancel is not None:
+            raise cancel
+
+    def _cause_of(self, error: BaseException) -> Cause:
+        if self._attempt.cancellation.is_delivered:
+            return "cancel"
+        is_stopped = isinstance(error, asyncio.CancelledError) and self._branch.is_cleaning_up
+        return "stop" if is_stopped else "error"
+
+
+def _misuse(call: Call, problem: str) -> InvalidOptionError:
+    return InvalidOptionError(f"{call[0]} at {location_of(call)}", problem)
+
+
+def _check_callable(call: Call, definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+    """Reject an undo that could never run now, and not when it is needed."""
+    definition.result.check()
+    try:
+        signature = inspect.signature(definition.function, follow_wrapped=False)  # a decorator may add arguments
+    except (TypeError, ValueError, NameError):
+        return  # it has no signature, or annotations that only a type checker can resolve
+    try:
+        signature.bind(*args, **kwargs)
+    except TypeError as error:
+        raise _misuse(call, f"the arguments do not fit {definition.options.name}: {error}") from None
+
+
+class _Edge(OperationCall):
+    """The beginning or the normal end of a block, by the `type` of its record."""
+
+    def __init__(self, type: str) -> None:
+        super().__init__(SAGA, SAGA)
+        self._type = type
+
+    @property
+    def description(self) -> str:
+        return "ctx.saga()" if self._type == STARTED else "the end of a saga"
+
+    def has_name_of(self, recorded: Recorded) -> bool:
+        return recorded.last.type == self._type
+
+    def load(self, outcome: str) -> object:
+        raise ValueError("no other record can be accepted for it")
+
+
+class _Registration(DescribedStep):
+    """A call of `Saga.undo`. It is compared with its record as a step is."""
+
+    def __init__(
+        self, attempt: Attempt, position: str, definition: StepDefinition, arguments: Arguments, block: Block
+    ) -> None:
+        super().__init__(attempt.caller, position, definition, arguments)
+        self.kind = SAGA
+        self.block = block
+        self._value = encode({"saga": block.position})
+
+    def entry(self) -> c.Entry:
+        self.complete()
+        digest = with_details(self.digest, CallDetails(self.names))
+        return c.Entry(UNDO_REGISTERED, self.position, self.name, digest, value=self._value)
+
+    def has_name_of(self, recorded: Recorded) -> bool:
+        return recorded.last.value == self._value and super().has_name_of(recorded)
+
+    def load(self, outcome: str) -> object:
+        if outcome != self._value:
+            raise ValueError("only another undo of the same block can be accepted for it")
+        return None

@@ -1,0 +1,213 @@
+"""`Supervisor`: the open blocks of an attempt.
+
+Usually the code leaves a block, and that starts its rollback. But a timeout ends an attempt wherever its code is, and
+so does the end of the time for cleanup. With an open block, these *halt* the attempt first: its code starts nothing
+more, and all blocks roll back, the inner ones first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from contextlib import suppress
+from typing import Any
+
+from osprotocol._foundation.clock import Timer
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.positions import group_of, groups_around
+from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLING_BACK, SAGA, Cause
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.claim import StepRef
+from osprotocol._runtime.operations.sagas.block import Block
+from osprotocol._runtime.operations.sagas.rollback import Rollback
+from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
+from osprotocol._runtime.signals import Unwind
+from osprotocol._values.json import decode
+from osprotocol.errors import InvalidOptionError
+
+LEFT_OPEN = "was not left by the code that entered it; use 'async with', and do not yield to a loop from its block"
+
+
+def supervisor_of(attempt: Attempt) -> Supervisor:
+    """Return the supervisor of an attempt, which has none until it needs one."""
+    if not isinstance(attempt.sagas, Supervisor):
+        attempt.sagas = Supervisor(attempt)
+    return attempt.sagas
+
+
+class Supervisor:
+    """Implements `Sagas`.
+
+    Attributes:
+        new_orders: for the undos that this pass records, which follow those in the history.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+        self._blocks: dict[str, Block] = {}
+        self._rollbacks: dict[str, Rollback] = {}
+        self._work = UnfinishedWork(attempt)
+        self._stored_phase = attempt.claim.state.saga
+        self._has_seen_cancel = False
+        self._cleanup_since: int | None = None
+        self._alarm: Timer | None = None
+        self.halted_by: Cause | None = None
+        self.new_orders = itertools.count(attempt.claim.state.event + 1)
+
+    # ------------------------------------------------------------------- blocks
+
+    @property
+    def has_open_block(self) -> bool:
+        return bool(self._blocks)
+
+    def is_in_block(self, position: str) -> bool:
+        return self.block_around(position) is not None
+
+    def block_around(self, position: str) -> Block | None:
+        """Return the innermost open block that a position is in."""
+        return next((self._blocks[group] for group in groups_around(position) if group in self._blocks), None)
+
+    def is_doomed(self, block: Block | None) -> bool:
+        """Return whether the rollback of a block, or of one around it, has begun in this pass or an earlier one."""
+        if block is None:
+            return False
+        is_recorded = f"{block.rollback}1" in self._attempt.history.recorded
+        return is_recorded or block.position in self._rollbacks or self.is_doomed(block.outer)
+
+    def open(self, position: str, branch: int) -> Block:
+        """Note that the code enters a block."""
+        block = self._blocks[position] = Block(position, branch, self.block_around(position))
+        if block.outer is not None:
+            block.outer.inner.add(position)
+        self._store_phase()
+        return block
+
+    def complete(self, block: Block) -> None:
+        """Note that a block has ended normally. The one around it takes over its undos and threads."""
+        if block.outer is None:
+            self._work.forget_threads(block)
+        else:
+            block.outer.undos += block.undos
+        self._close(block)
+
+    def roll_back(self, block: Block, cause: Cause) -> Rollback:
+        """Start the rollback of a block, unless a halt has."""
+        if block.position not in self._rollbacks:
+            self._rollbacks[block.position] = Rollback(self._attempt, block, cause, self._work, self._close)
+            self._store_phase()
+        return self._rollbacks[block.position]
+
+    async def close_leftovers(self, root: Branch) -> None:
+        """Roll back the blocks that the workflow's function has left open, and fail the attempt."""
+        while self._blocks:
+            self._attempt.diagnostics.record(InvalidOptionError("ctx.saga", LEFT_OPEN))
+            await self.roll_back(next(reversed(self._blocks.values())), "error").join(root)
+
+    def _close(self, block: Block) -> None:
+        del self._blocks[block.position]
+        if self.halted_by is None:  # halted code may still reach the end of its block
+            self._rollbacks.pop(block.position, None)
+        if block.outer is not None:
+            block.outer.inner.remove(block.position)
+        self._store_phase()
+        self._stop_cleanup_clock()
+
+    def add_thread(self, step: StepRef, ended: asyncio.Future[Any]) -> None:
+        _, position = step
+        if self.is_in_block(position):
+            self._work.add_thread(step, ended)
+
+    def _store_phase(self) -> None:
+        """Tell the store whether undos are owed or running. A replay passes through phases that are long over."""
+        attempt = self._attempt
+        phase = None
+        if self._blocks:
+            phase = "undoing" if self._rollbacks else "open"
+        if phase != self._stored_phase and attempt.cursor.is_caught_up and not attempt.claim.is_over:
+            self._stored_phase = phase
+            attempt.out.send(c.SetSaga(attempt.claim.epoch, phase))
+
+    # ------------------------------------------------------------------ halting
+
+    def halt(self, cause: Cause) -> None:
+        """Stop the code's steps, and let it start nothing more. `advance` then rolls its blocks back."""
+        if self.halted_by is not None:
+            return
+        attempt = self._attempt
+        self.halted_by = cause
+        self._stop_cleanup_clock()
+        attempt.gate.halt()
+        step_by_ref = {step.ref: step for step in attempt.worker.running.of(attempt.claim.key)}
+        attempt.worker.running.record_now(step_by_ref.values())
+        for branch in attempt.scheduler.branches.values():
+            if branch.step is not None and not branch.rolls_back:
+                step_by_ref[branch.step].stop()
+                attempt.scheduler.cancel_branch(branch)
+
+    def replay_halt(self) -> bool:
+        cursor = self._attempt.cursor
+        expected = cursor.expected
+        if expected is None or expected.last.type != ROLLING_BACK:
+            return False
+        cause = decode(expected.last.value)["cause"]
+        block = self._blocks.get(group_of(expected.position))
+        if cause not in HALTING_CAUSES or block is None:
+            return False
+        if any(record.kind == SAGA and at.startswith(block.body) for at, record in cursor.unclaimed.items()):
+            return False  # the code has yet to register an undo
+        cursor.advance()
+        self.halt(cause)
+        self.roll_back(block, cause)
+        return True
+
+    def advance(self) -> bool:
+        self._store_phase()
+        with suppress(Unwind):  # the run was stopped meanwhile
+            if self._attempt.claim.state.cancel == "cancelling":
+                self._watch_cancel()
+            return self._work.resume_waiting() or self._advance_halt()
+        return True
+
+    def _advance_halt(self) -> bool:
+        attempt = self._attempt
+        # A replay delivers the recorded outcomes first, and the code may register further undos then.
+        if self.halted_by is None or attempt.scheduler.deliveries:
+            return False
+        if not self._blocks:
+            attempt.worker.end_halted(attempt)
+            return True
+        waiting = [block for position, block in self._blocks.items() if position not in self._rollbacks]
+        for block in reversed(waiting):
+            attempt.residence.activate()
+            attempt.journal.record(self.roll_back(block, self.halted_by).first_record())
+        return bool(waiting)
+
+    # --------------------------------------------------------- time for cleanup
+
+    def _watch_cancel(self) -> None:
+        """Keep the time of a cancelled run. The store has no deadline, since that would end the run without undos."""
+        attempt = self._attempt
+        if not self._has_seen_cancel:
+            self._has_seen_cancel = True
+            for rollback in self._rollbacks.values():
+                rollback.limit.start()
+        is_in_block = attempt.cancellation.is_delivered and self._blocks and self.halted_by is None
+        if not is_in_block or self._rollbacks or attempt.claim.state.open_requests:
+            self._stop_cleanup_clock()
+            return
+        clock = attempt.worker.clock
+        since = self._cleanup_since or clock.now()
+        deadline = attempt.cancellation.clock.deadline_after(since)
+        self._stop_cleanup_clock()
+        if clock.now() >= deadline:
+            self.halt("cut-off")
+        else:
+            self._cleanup_since = since
+            self._alarm = clock.call_at(deadline, attempt.pump)
+
+    def _stop_cleanup_clock(self) -> None:
+        self._cleanup_since = None
+        if self._alarm is not None:
+            self._alarm.cancel()
+            self._alarm = None

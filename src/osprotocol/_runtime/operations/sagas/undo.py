@@ -1,0 +1,72 @@
+"""Executes one undo as a step. Its registration was compared with the journal, so the step is not compared again."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.calls.describe import Arguments
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.operations.matching import replay_outcome
+from osprotocol._runtime.operations.sagas.block import Undo
+from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_failures import record_of_failure
+from osprotocol._runtime.operations.step_reuse import EarlierWork, reuse_earlier_work
+from osprotocol._runtime.operations.steps import execute_tries
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._values.json import decode, encode
+
+
+class UndoCall(StepCall):
+    """An undo at the next position of a rollback. It keeps its `key` there, and reuses no other call's outcome."""
+
+    __slots__ = ("_failure",)
+
+    def __init__(self, attempt: Attempt, branch: Branch, undo: Undo, key: str) -> None:
+        super().__init__(attempt, branch, undo.definition, Arguments(*undo.arguments))
+        self.key = key
+        self._failure: dict[str, Any] | None = None
+
+    def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
+        if type == "step.failed" and self.branch.task is asyncio.current_task():  # and not an abandoned thread's
+            self._failure = decode(value)
+        return super().entry(type, value, started_at)
+
+    def _take_key(self, recorded: Recorded | None) -> None:
+        if recorded is not None:
+            self.key = recorded.key or self.key  # with `transaction=`, that of its receipt
+
+    async def perform(self) -> dict[str, Any] | None:
+        """Replay or execute it. Return the record of its failure; None if it has finished."""
+        attempt = self.attempt
+        recorded = attempt.history.recorded.get(self.position)
+        attempt.cursor.claim(self.position)
+        if recorded is not None and recorded.completed is not None:
+            await replay_outcome(attempt, self.branch, self.position, recorded.completed)
+            return recorded.failure
+        try:
+            await self._execute(recorded)
+        except Exception as error:  # noqa: BLE001 - a person decides about any failure
+            if self._failure is None:  # it was between its tries, or could not begin
+                await self._record_failure(error)
+        return self._failure
+
+    async def _execute(self, begun: Recorded | None) -> None:
+        self.prepare_records(begun)
+        self.label(begun)
+        earlier = EarlierWork() if begun is None else await reuse_earlier_work(self, begun)
+        if earlier.outcome is not None:
+            return
+        originals = self.watch_arguments()
+        try:
+            await execute_tries(self, earlier.failures)
+        finally:
+            self.end_execution(originals)
+
+    async def _record_failure(self, error: Exception) -> None:
+        attempt = self.attempt
+        await attempt.pass_boundary(self.branch, durable=False)
+        entry = self.entry("step.failed", encode(record_of_failure(self, error, 1)), attempt.worker.clock.now())
+        await attempt.journal.conclude(self.branch, entry)

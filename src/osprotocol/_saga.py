@@ -1,0 +1,36 @@
+"""`Saga`: the block whose work is undone unless it ends normally."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from types import TracebackType
+from typing import ParamSpec, Self
+
+P = ParamSpec("P")
+
+
+class Saga(ABC):
+    """The block of `Context.saga`. Its branches, and the functions that it calls, may share this object."""
+
+    @abstractmethod
+    def undo(self, fn: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> None:
+        """Register a step that runs if the block does not end normally. Do not await this.
+
+        Call it before the step that it undoes, so that it also covers a step that is cut off. So the function must
+        tolerate having nothing to undo. It gets copies of the arguments as they are now.
+
+        Survives a crash: the registration, from before the next step begins.
+
+        Raises:
+            InvalidOptionError: it is called outside the block, or in code that `Context.host` runs, or the arguments do
+                not fit the function.
+        """
+
+    @abstractmethod
+    async def __aenter__(self) -> Self: ...
+
+    @abstractmethod
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None: ...
