@@ -301,7 +301,7 @@ class Attempt:
         scheduler = self.scheduler
         self.worker.running.begin(step)
         scheduler.set_step(branch, step.ref)
-        if scheduler.runnable == 0 and (scheduler.deliveries or self.gate.waiting or self._agenda is not None):
+        if scheduler.runnable == 0 and (scheduler.deliveries or self.gate.waiting or self._agenda or self.sagas):
             scheduler.loop.call_soon(self.pump)
 
     def end_step(self, branch: Branch, step: RunningStep, *, has_failed: bool = False) -> None:
