@@ -2,12 +2,16 @@
 
 from typing import Final
 
-RETRY: Final = "a retry keeps completed steps, and executes the others again, even if they have had their effect"
+RETRY: Final = (
+    "a retry keeps completed steps that no saga has rolled back, "
+    "and executes the others again, even if they have had their effect"
+)
 RETRY_AGAIN: Final = "another retry may do the same work twice"
 FORK: Final = (
     "a fork executes all later steps again with new idempotency keys, even at_most_once ones, "
     "and keeps the earlier ones, even if a cleanup has undone them"
 )
+NEW_RUN: Final = "a new run does all the work again, even at_most_once steps and what preceded the saga"
 ANOTHER_KEY: Final = "another key does all the work again, even what has finished under this one"
 ACCEPT: Final = "the call is then skipped, so any new arguments have no effect"
 IGNORE_CHANGES: Final = "the call with the new value is skipped, and the old result stays"

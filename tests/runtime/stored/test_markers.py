@@ -20,6 +20,10 @@ MARKERS = {
     "osprotocol verdict 1f0c 1": m.Verdict("1f0c", 1),
     "osprotocol call 1f0c": m.ToolCall("1f0c"),
     "osprotocol call 1f0c 3": m.ToolCall("1f0c", 3),
+    "osprotocol discarded 3": m.DiscardedSaga(3),
+    "osprotocol offered": m.OfferedSaga(),
+    "osprotocol undone": m.UndoneCall(),
+    "osprotocol repeats 2.1.2": m.RepeatedCall("2.1.2"),
 }
 
 

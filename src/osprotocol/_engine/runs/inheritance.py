@@ -54,6 +54,8 @@ def _copying(kept: History) -> Iterator[c.TakeOver]:
 
 def _copying_leftovers(kept: History) -> Iterator[c.TakeOver]:
     """Yield the commands for the records without a position. Each layer is written and set aside at once."""
+    if kept.markers.discarded:  # they leave no record, but the new run has to know that it repeats something
+        yield c.TakeOver(forgotten=tuple(kept.markers.discarded))
     # Unfinished steps first: they let the new run recognize the same call, and keep its idempotency key.
     steps = (*kept.displaced.values(), *kept.undone)
     undone = {id(step): step for step in steps if id(step) not in kept.reusable.by_id}

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from osprotocol._engine.runs import rollbacks
 from osprotocol._foundation.clock import to_iso
+from osprotocol._lifecycle import saga_records
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.compat.old_journals import without_cancelled_children
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.replay.retry_plan import plan_retry
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.replay.retry_plan import plan_after_interruption, plan_retry
+from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
 from osprotocol._runtime.stored.events import CANCEL, LATE, POSTPONED, STOPPED_TURN
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction
@@ -22,38 +27,71 @@ _USE_FORK = f"use fork(after_step=...) with an earlier step, but check first: {_
 _EXECUTED = ("step.started", "step.retrying", "step.completed", "step.failed", "child.started")
 
 
-def kept_for_retry(state: RunState, events: list[Event]) -> History:
+def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event]) -> History:
     """Return the records that the retry of a failed or cancelled run keeps.
 
     Raises:
-        InvalidTransitionError: it has not ended, or its cleanup steps have run.
+        InvalidTransitionError: it has not ended, an undo was skipped, or its cleanup steps have run.
     """
     if not state.is_final:
         raise InvalidTransitionError(state.id, "retry", state.status.value)
-    delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
-    if any(not name.startswith(STOPPED_TURN) for name in _begun_in_cleanup(events[delivered:])):
-        advice = f"its cleanup steps have run; {_USE_FORK}"
-        raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
-    # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
-    before = without_cancelled_children(events[:delivered])
-    history = read_journal([*before, *(event for event in events[delivered:] if event.type in (LATE, POSTPONED))])
+    cleanup = _Cleanup(state, events)
+    history = read_journal(cleanup.other_events())
     causes = _causes_of_end(state, history)
-    if causes is not None:
-        plan = plan_retry(history, causes)
-        history.set_aside(plan.forgotten, plan.offered)
-        history.put_in_doubt(plan.cut_off)
+    plan = plan_after_interruption(history) if causes is None else plan_retry(history, causes)
+    if (obstacle := rollbacks.obstacle_to_retry(transaction, history, plan)) is not None:
+        raise InvalidTransitionError(state.id, "retry", state.status.value, obstacle)
+    if cleanup.has_run:
+        raise InvalidTransitionError(state.id, "retry", state.status.value, f"its cleanup steps have run; {_USE_FORK}")
+    for note in rollbacks.calls_to_confirm(transaction, history, plan, is_automatic=False):
+        history.note_patch(note.position or "", note.name or "", note.value)
+    history.set_aside(plan.forgotten, plan.offered)
+    history.put_in_doubt(plan.cut_off)
     history.set_aside_unfinished()
     return history
 
 
-def _begun_in_cleanup(since_cancel: list[Event]) -> Iterator[str]:
-    """Yield the names of a cleanup's steps and child runs. One that was cut off may have had its effect too."""
-    for event in since_cancel:
-        if event.type in _EXECUTED:
-            yield event.name or ""
-        elif event.type == STEPS_RUNNING:
-            cancelled_at = to_iso(since_cancel[0].at)
-            yield from (step["name"] for step in decode(event.value)["steps"] if step["startedAt"] >= cancelled_at)
+class _Cleanup:
+    """What a run did once its code had got a cancel. Rolling back is no part of it: a retry begins that saga again."""
+
+    def __init__(self, state: RunState, events: list[Event]) -> None:
+        delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
+        self._before = events[:delivered]
+        self._since = events[delivered:]
+        may_have_rollback = bool(self._since) and state.format >= SAGAS
+        self._blocks = read_journal(events).saga_blocks() if may_have_rollback else {}
+        self._incomplete = {position for position, block in self._blocks.items() if block.completed is None}
+
+    def other_events(self) -> list[Event]:
+        """Return the events without it. Unless it `has_run`, a step that ended after the cancel had begun before."""
+        later = (
+            event
+            for event in self._since
+            if event.type in (LATE, POSTPONED) or block_of(event.position or "", self._incomplete)
+        )
+        return [*without_cancelled_children(self._before), *later]
+
+    @property
+    def has_run(self) -> bool:
+        """Whether it has begun a step or child run, which may have undone work that a retry would keep."""
+        return any(not (name.startswith(STOPPED_TURN) or self._is_of_saga(at)) for at, name in self._begun())
+
+    def _begun(self) -> Iterator[tuple[str, str]]:
+        """Yield the position and name of each step and child run. One that was cut off may have had its effect too."""
+        for event in self._since:
+            if event.type in _EXECUTED:
+                yield event.position or "", event.name or ""
+            elif event.type == STEPS_RUNNING:
+                cancelled_at = to_iso(self._since[0].at)
+                steps = decode(event.value)["steps"]
+                yield from ((step["key"], step["name"]) for step in steps if step["startedAt"] >= cancelled_at)
+
+    def _is_of_saga(self, position: str) -> bool:
+        """Return whether a position is that of an undo, or inside a saga that the cancel has interrupted."""
+        block = block_of(position, self._incomplete)
+        if block is None:
+            return False
+        return self._blocks[block].started.number < self._since[0].number or is_in_rollback(position, self._blocks)
 
 
 def _causes_of_end(state: RunState, history: History) -> tuple[str, ...] | None:
@@ -93,22 +131,50 @@ def check_children(transaction: Transaction, state: RunState, kept: History) -> 
         if child is not None and not child.is_final:
             advice = f"its child run {child.id} is {child.status.value}; try again when it has ended"
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
-        if child is not None and child.status is RunStatus.CANCELLED:
-            try:
-                kept_for_retry(child, transaction.journal(child.key))
-            except InvalidTransitionError:
-                advice = f"cleanup steps of its child run {child.id} have run; {_USE_FORK}"
-                raise InvalidTransitionError(state.id, "retry", state.status.value, advice) from None
+        if child is None or child.status is not RunStatus.CANCELLED:
+            continue
+        if _Cleanup(child, transaction.journal(child.key)).has_run:
+            advice = f"cleanup steps of its child run {child.id} have run; {_USE_FORK}"
+            raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
 
 
 def last_kept(events: list[Event], after_step: str | None) -> int:
     """Return the number of the last event that a fork copies: the one that completed the named step."""
     if after_step is None:
         return 0
-    named = [
-        record for position, record in read_journal(events).recorded.items() if after_step in (position, record.name)
-    ]
-    ended = [record for record in named if record.completed is not None]
+    history = read_journal(events)
+    last = _named_step(events, history, after_step).last.number
+    if not history.counts[saga_records.STARTED]:
+        return last
+    last = _with_ends_of_sagas(history, last)
+    _check_no_saga_is_open([event for event in events if event.number <= last], after_step)
+    return last
+
+
+def _with_ends_of_sagas(history: History, step: int) -> int:
+    """Return the number of a step's record, or that of the end of the sagas that complete right after it."""
+    last = step
+    later = (record.last for record in history.recorded.values() if record.last.number > step)
+    for event in sorted(later, key=lambda event: event.number):
+        if event.type == saga_records.COMPLETED:
+            last = event.number
+        elif event.type not in (saga_records.UNDO_REGISTERED, "value.recorded"):
+            break
+    return last
+
+
+def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:
+    """Reject a fork that would keep work that its source undoes, or could undo work that its source keeps."""
+    for position, block in read_journal(kept).saga_blocks().items():
+        if block.is_open:
+            problem = f"ended while the saga at position {position} was open, and a fork cannot keep a part of a saga"
+            advice = f"name a step before or after it, but check first: {_prices.FORK}"
+            raise InvalidOptionError("after_step", f"{after_step!r} {problem}; {advice}")
+
+
+def _named_step(events: list[Event], history: History, after_step: str) -> Recorded:
+    named = (record for position, record in history.recorded.items() if after_step in (position, record.name))
+    ended = [record for record in named if record.completed is not None and record.kind != saga_records.SAGA]
     cancelled = next((event.number for event in events if event.type == CANCEL), events[-1].number)
     if ended and all(record.last.number > cancelled for record in ended):
         raise InvalidOptionError("after_step", f"{after_step!r} ran as cleanup after a cancel; name an earlier step")
@@ -118,7 +184,7 @@ def last_kept(events: list[Event], after_step: str | None) -> int:
     if ended[0].failure is not None:
         advice = f"name an earlier step, or retry the run ({_prices.FORK}; {_prices.RETRY})"
         raise InvalidOptionError("after_step", f"{after_step!r} failed; {advice}")
-    return ended[0].last.number
+    return ended[0]
 
 
 def kept_for_fork(events: list[Event]) -> History:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from osprotocol._engine.runs.request_files import payload_to_copy
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.eligibility import VoterSlot, voter_slot_of
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.state import RequestState, RunState
@@ -15,6 +17,7 @@ from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import hosted_after
+from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
 from osprotocol._store import decisions
 from osprotocol._store.directory import eligibility_of
 from osprotocol._store.queries import ALL_ROWS
@@ -73,7 +76,7 @@ class Review:
         The operations after them stay reusable, so a new approval repeats none of them.
 
         Raises:
-            InvalidTransitionError: a child run that rests on a decision was deleted.
+            InvalidTransitionError: a child run that rests on a decision was deleted, or asking would split a saga.
         """
         dropped = set()
         for one in self._records_of(source, kept):
@@ -87,14 +90,20 @@ class Review:
                 data = {"runId": _child_id(one), "repeat": "again" if one.completed is None else "fork"}
                 one.begun = (one.begun or one.last)._replace(type="child.started", value=encode(data))
                 one.completed, self.repeats_children = None, True
+        _check_sagas_stay_whole(source, source, kept, dropped)
         later = dict.fromkeys((*behind(kept.recorded, dropped), *hosted_after(kept, dropped)))
         kept.set_aside(sorted(dropped), [at for at in later if at not in dropped])
 
     def has_decisions(self, run: RunState) -> bool:
         """Return whether the outcome of a run rests on a decision that has to be made again."""
-        records = self._records_of(run, read_journal(self._transaction.journal(run.key)))
+        history = read_journal(self._transaction.journal(run.key))
+        records = self._records_of(run, history)
         ended = (one for one in records if one.completed and (one.kind == "child" or one.name in decisions.KINDS))
         found = [one for one in ended if self._must_ask(one)]  # all of them, for their warnings
+        if run.status is RunStatus.COMPLETED and run.format >= SAGAS and run.parent is not None:
+            # The error names the parent, which would otherwise take the child's outcome without the decision.
+            parent = self._transaction.state(run.parent)
+            _check_sagas_stay_whole(parent, run, history, [record.position for record in found])
         return bool(found) or any(_gates_to_copy(self._transaction, run, run.event, self._judge))
 
     def warn(self, key: int) -> None:
@@ -110,7 +119,7 @@ class Review:
             what = f"the {last.kind} {last.prompt[:80]!r} (request {last.id})"
             more = f" and {len(past) - 1} before it" if len(past) > 1 else ""
             self._warnings[f"this run rests on {what}{more}: earlier chapters do not ask again"] = None
-        records = [one for one in (*history.recorded.values(), *history.reusable) if one.kind in ("request", "child")]
+        records = _requests_and_children(history)
         ids = ((_child_id(one),) for one in records if one.kind == "child")
         _prefetch(transaction, list(map(run_of_row, transaction.prefetch("load_run_by_id", ids))))
         return records
@@ -131,6 +140,36 @@ class Review:
         if run_id:  # otherwise a person gave the result
             self._warnings[f"child run {one.name} was deleted, so no approval in it is requested again"] = None
         return False
+
+
+def _requests_and_children(history: History) -> list[Recorded]:
+    """Return them without the requests of rollbacks, whose answers authorize no work."""
+    blocks = history.saga_blocks()
+    records = (*history.recorded.values(), *history.reusable)
+    found = (record for record in records if record.kind in ("request", "child"))
+    return [record for record in found if not is_in_rollback(record.position, blocks)]
+
+
+def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, dropped: Collection[str]) -> None:
+    """Reject a copy that would ask again before the end of a rollback, or after an undo of a completed saga.
+
+    The former would reuse undone work. In the latter, a rejection would undo work that the source keeps.
+    """
+    blocks = history.saga_blocks()
+    if not (blocks and dropped):
+        return
+    leaving = {*dropped, *behind(history.recorded, dropped)}
+    reopened = {block_of(position, blocks) for position in dropped}
+    for position, record in history.recorded.items():
+        block = block_of(position, blocks)
+        loses_rollback = record.last.type == saga_records.ROLLED_BACK and position in leaving
+        keeps_undo = record.last.type == saga_records.UNDO_REGISTERED and position not in leaving
+        if loses_rollback or (keeps_undo and block in reopened):
+            advice = (
+                f"the saga at position {block} of run {run.id} has ended, and rests on a decision that would have to "
+                f"be made again; fork from a step before that saga, but check first: {_prices.FORK}"
+            )
+            raise InvalidTransitionError(copied.id, "be repeated", copied.status.value, advice)
 
 
 def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:

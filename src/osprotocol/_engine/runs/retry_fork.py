@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from osprotocol._engine.runs import admission, chapters, reapproval
+from osprotocol._engine.runs import admission, chapters, reapproval, rollbacks
 from osprotocol._engine.runs.inheritance import inherit
 from osprotocol._engine.runs.kept_records import check_children, kept_for_fork, kept_for_retry, last_kept
 from osprotocol._lifecycle import commands as c
@@ -74,7 +74,12 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
         InvalidOptionError: `after_step` is not one of its completed steps.
     """
     transaction.check_reply(new.who)  # first, so that a repeated request gets its stored reply and no error
+    successor = transaction.state(key).successor
     source = _take_source(transaction, key, new)
+    if source.repeats:
+        rollbacks.avoid_undone_branches(transaction, source.kept, source.state)
+    if successor:
+        rollbacks.avoid_undone_branches(transaction, source.kept, last_successor(transaction.find, successor))
 
     judge = reapproval.judge_for(transaction, new.by, new.who) if source.repeats else None
     review = reapproval.Review(transaction, judge or reapproval.deny_all)
@@ -95,6 +100,7 @@ def _take_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
     """Check that a run can be continued, record its successor, and read what that keeps."""
     was_continued = transaction.state(key).successor is not None
     state = _set_successor(transaction, key, new)
+    rollbacks.check_ancestors(transaction, state, new.kind)
     if new.kind == "fork":
         events = transaction.journal(key)
         last = last_kept(events, new.after_step)
@@ -102,7 +108,7 @@ def _take_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
         return _Source(state, events, last, kept, repeats=True)
     _check_family_has_ended(transaction, state)
     events = transaction.journal(key)
-    kept = kept_for_retry(state, events)
+    kept = kept_for_retry(transaction, state, events)
     check_children(transaction, state, kept)
     # A second retry repeats what the first may have done, so approvals treat it as a fork.
     return _Source(state, events, state.event, kept, repeats=was_continued)
@@ -196,8 +202,8 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     """Start a child run that continues the one of the same call, which was unsuccessful or has to ask again.
 
     Raises:
-        InvalidTransitionError: that run cannot be continued: it has not ended, was deleted, its cleanup has run, or it
-            has completed without a decision.
+        InvalidTransitionError: that run cannot be continued: it has not ended, was deleted, its cleanup has run, it has
+            skipped an undo, or it has completed without a decision.
     """
     earlier = transaction.find(previous.run_id)
     if earlier is None:
@@ -205,7 +211,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
     events = transaction.journal(earlier.key)
     review = reapproval.Review(transaction, reapproval.deny_all)
     is_fork = previous.how == "fork" or (earlier.status is RunStatus.COMPLETED and review.has_decisions(earlier))
-    kept = kept_for_fork(events) if is_fork else kept_for_retry(earlier, events)
+    kept = kept_for_fork(events) if is_fork else kept_for_retry(transaction, earlier, events)
     repeats = _repeats_child(transaction, start, previous, earlier)
     source = _Source(earlier, events, earlier.event, kept, repeats)
     if not is_fork:  # as a successor, a fork would stand in for the earlier run in the retries of that run's parent

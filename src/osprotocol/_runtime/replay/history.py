@@ -3,19 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence, Set
+from copy import copy
 
 from osprotocol._lifecycle import saga_records
-from osprotocol._lifecycle.positions import behind, furthest, host_of, is_past
+from osprotocol._lifecycle.positions import behind, furthest, group_of, host_of, is_past
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.interruptions import Crash
 from osprotocol._runtime.replay.marker_index import MarkerIndex
 from osprotocol._runtime.replay.records import Recorded, ReusableRecords
-from osprotocol._runtime.replay.saga_blocks import Block, blocks_in
+from osprotocol._runtime.replay.saga_blocks import Block, block_of, blocks_in, is_in_rollback, rolled_back
 from osprotocol._runtime.replay.summaries import Accepts, DeliveredCancel, EventCounts, TimerShifts
 from osprotocol._runtime.stored.events import CANCEL
-from osprotocol._runtime.stored.markers import OldCode, UnreadAnswer, is_marker, parse_marker
+from osprotocol._runtime.stored.markers import (
+    DiscardedSaga,
+    OfferedSaga,
+    OldCode,
+    UndoneCall,
+    UnreadAnswer,
+    is_marker,
+    parse_marker,
+)
 from osprotocol._runtime.subjects import TwinIndex, index_twins
 from osprotocol._values.json import decode
+
+_OUTLAST_SAGAS = DiscardedSaga, UndoneCall
 
 
 class History:
@@ -48,6 +59,7 @@ class History:
         answered: by position, the event that decided the newest request there, or recorded the end of the child run.
         held_children: the events which say that the cleanup of a child run needs attention.
         mismatched_codes: the code versions that mismatched at the run's current point.
+        interruption_event: the number of the newest event with which a cancel or the timeout reached this attempt.
         was_idle: the code had seen all outcomes when the run was parked, and there is no new one.
         has_old_claim: a release up to 0.2.0 has executed this chapter.
         accepts, cancel, counts, shifts: see `summaries.py`.
@@ -61,6 +73,7 @@ class History:
     chapter = 1
     held_children: tuple[Event, ...] = ()
     mismatched_codes: frozenset[str] = frozenset()
+    interruption_event = 0
     was_idle = False
     has_old_claim = False
     accepts = Accepts()
@@ -107,7 +120,20 @@ class History:
 
     def saga_branch_at(self, position: str) -> int:
         """Return the number of the body of a block that has no record at its position."""
-        return saga_records.FIRST_BRANCH
+        offered = self.markers.value_of(position, OfferedSaga())
+        return self.markers.next_saga_branch if offered is None else int(offered)
+
+    def has_spent_key(self, position: str) -> bool:
+        """Return whether another step, or an undo, may have had the idempotency key that derives from a position."""
+        return position in self.displaced or self.markers.is_discarded(position)
+
+    def with_operations(self, recorded: dict[str, Recorded], order: list[str]) -> History:
+        """Return a view that has other operations, and shares everything else."""
+        view = copy(self)
+        view.recorded = recorded
+        view.order = order
+        view._reached = None
+        return view
 
     def has_passed(self, position: str) -> bool:
         """Return whether an earlier pass got past the point just before a position."""
@@ -220,6 +246,8 @@ class History:
         if self.interrupted:
             for position in behind(self.interrupted, forgotten):
                 del self.interrupted[position]
+        if blocks := self.saga_blocks():
+            self._discard_sagas(blocks, blocks.keys() & forgotten)
         for position in (*forgotten, *(offered or ())):
             self._displace(position)
             if position in self.late:
@@ -229,6 +257,36 @@ class History:
         for position in offered or ():
             self._offer(position)
         self.order = [position for position in self.order if position == CANCEL or position in self.recorded]
+
+    def _discard_sagas(self, blocks: dict[str, Block], discarded: Set[str]) -> None:
+        """Drop all that these blocks have recorded, so that no call gets a result or a key of work that was undone."""
+
+        def is_inside(position: str) -> bool:
+            return block_of(position, discarded) is not None
+
+        self._drop_leftovers(is_inside)
+        for by_position in (self.recorded, self.interrupted, self.late, self.answered):
+            for position in list(filter(is_inside, by_position)):
+                del by_position[position]
+        earlier = self.markers.stored
+        self.markers = MarkerIndex()
+        for (position, name), value in earlier.items():
+            # A marker at the position of a block is about the code around it, or about the whole run.
+            if not is_inside(group_of(position)) or isinstance(parse_marker(name), _OUTLAST_SAGAS):
+                self.markers.add(position, name, value)
+        for position in filter(is_inside, blocks):
+            self.markers.discard(position, OfferedSaga())
+            self.note_patch(position, DiscardedSaga(blocks[position].branch).name)
+
+    def _drop_leftovers(self, is_inside: Callable[[str], bool]) -> None:
+        """Drop what earlier attempts have left inside some sagas, and the keys that their interrupted steps took."""
+        for pool in (self.reusable, self.undone):
+            for record in pool:
+                if is_inside(group_of(record.position)):
+                    pool.remove(record)
+        for position, step in self.interrupted.items():
+            if step.key is not None and is_inside(position):
+                self.undone.take(position, "step", step.name, step.digest)
 
     def _forget(self, position: str, *, keeps_answer: bool) -> None:
         self.markers.discard(position, UnreadAnswer())
@@ -246,6 +304,10 @@ class History:
     def _offer(self, position: str) -> None:
         known = self.recorded.pop(position, None)
         if known is None:
+            return
+        if known.begins_saga:  # with the same branch, its requests and random values are the same
+            self.note_patch(position, OfferedSaga.name, str(Block(known.last).branch))
+        if known.kind == saga_records.SAGA:
             return
         if known.was_withdrawn_in_doubt:
             known.completed = None  # so that a person is asked
@@ -265,13 +327,14 @@ class History:
 
     def set_aside_unfinished(self) -> None:
         """Let the operations without an outcome begin again, unless they finished late or a person must decide."""
+        frozen = self._freeze_rollbacks()
         for position, late in self.late.items():
             known = self.recorded.get(position)
             if known is None or known.completed is None:
                 self.recorded.pop(position, None)
                 self.reusable.add(late)
         for position, known in list(self.recorded.items()):
-            if known.completed is not None or known.is_in_doubt:
+            if known.completed is not None or known.is_in_doubt or position in frozen:
                 continue
             has_own_key = known.key is not None  # it keeps that: a try that timed out may have had its effect
             if known.kind == "child" or has_own_key:
@@ -281,5 +344,30 @@ class History:
 
     def drop_unfinished(self) -> None:
         """Keep only the operations that have an outcome, as a fork does."""
-        self.recorded = {position: known for position, known in self.recorded.items() if known.completed is not None}
+        frozen = self._freeze_rollbacks()
+        self.recorded = {
+            position: known
+            for position, known in self.recorded.items()
+            if known.completed is not None or position in frozen
+        }
         self.forget_interruptions()
+
+    def _freeze_rollbacks(self) -> set[str]:
+        """Drop the unfinished work of the sagas that have rolled back, and return the positions of their rollbacks.
+
+        Those sagas only replay, and no later call may continue what they have undone.
+        """
+        blocks = self.saga_blocks()
+        undone = rolled_back(blocks)
+        if not undone:
+            return set()
+        frozen = {position for position in self.recorded if is_in_rollback(position, blocks)}
+        unfinished = [position for position, known in self.recorded.items() if known.completed is None]
+        for position in unfinished:
+            if block_of(position, undone) and position not in frozen:
+                del self.recorded[position]
+        for position in (*self.late, *self.interrupted):
+            if block_of(position, undone):
+                self.late.pop(position, None)
+                self.interrupted.pop(position, None)
+        return frozen

@@ -1,14 +1,16 @@
-"""`MarkerIndex`: the markers in a run's history, and what those of cleanups say about other positions."""
+"""`MarkerIndex`: the markers in a run's history, and what those of cleanups and sagas say about other positions."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import TypeVar
 
-from osprotocol._lifecycle.positions import groups_around
-from osprotocol._runtime.stored.markers import Cleanup, Marker, parse_marker
+from osprotocol._lifecycle import saga_records
+from osprotocol._lifecycle.positions import groups_around, parts
+from osprotocol._runtime.stored.markers import Cleanup, DiscardedSaga, Marker, parse_marker
 
 M = TypeVar("M", bound=Marker)
+_BRANCHES_PER_SAGA = 2
 
 
 class MarkerIndex:
@@ -16,12 +18,16 @@ class MarkerIndex:
 
     Attributes:
         stored: their values by position and name, so that a retry also copies those that this release does not know.
+        discarded: by the position of a saga, the branches of its bodies that retries have discarded.
+        next_saga_branch: is above all of those, so that a saga gets new positions even if an edit has moved it.
     """
 
-    __slots__ = ("_around_cleanups", "_cancelled_at_by_branch", "stored")
+    __slots__ = ("_around_cleanups", "_cancelled_at_by_branch", "discarded", "next_saga_branch", "stored")
 
     def __init__(self) -> None:
         self.stored: dict[tuple[str, str], str | None] = {}
+        self.discarded: dict[str, dict[int, None]] = {}
+        self.next_saga_branch: int = saga_records.FIRST_BRANCH
         self._cancelled_at_by_branch: dict[str, int] = {}
         self._around_cleanups: dict[str, None] = {}
 
@@ -33,6 +39,9 @@ class MarkerIndex:
             earlier = self._cancelled_at_by_branch.get(branch, int(number))
             self._cancelled_at_by_branch[branch] = min(int(number), earlier)
             self._around_cleanups |= dict.fromkeys((position, *groups_around(position)))
+        elif isinstance(marker := parse_marker(name), DiscardedSaga):
+            self.discarded.setdefault(position, {})[marker.branch] = None
+            self.next_saga_branch = max(self.next_saga_branch, marker.branch + _BRANCHES_PER_SAGA)
 
     def discard(self, position: str, marker: Marker) -> None:
         """Remove a marker, if it is there."""
@@ -51,6 +60,30 @@ class MarkerIndex:
         for position, name in self.stored:
             if isinstance(marker := parse_marker(name), kind):
                 yield position, marker
+
+    def is_discarded(self, position: str) -> bool:
+        """Return whether a position was inside a saga that a retry has discarded."""
+        if not self.discarded:
+            return False
+        return any(
+            position.startswith((saga_records.body_prefix(saga, branch), saga_records.rollback_prefix(saga, branch)))
+            for saga in groups_around(position)
+            for branch in self.discarded.get(saga, ())
+        )
+
+    def earlier_positions(self, position: str) -> list[str]:
+        """Return the positions that an operation had in the discarded bodies of the sagas around it."""
+        if not self.discarded:
+            return []
+        first, *numbers = parts(position)
+        found = [str(first)]
+        for own, number in zip(numbers[::2], numbers[1::2], strict=True):
+            found = [
+                f"{group}.{branch}.{number}"
+                for group in found
+                for branch in dict.fromkeys((*self.discarded.get(group, ()), own))
+            ]
+        return [earlier for earlier in found if earlier != position]
 
     def has_cleanup_in(self, position: str) -> bool:
         """Return whether a stopped branch got its cancel at a position, or inside the group there."""

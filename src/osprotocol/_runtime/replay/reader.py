@@ -137,12 +137,16 @@ class JournalReader:
                 record.code = record.edition = code_of_source
         history.set_aside(forgotten, offered)
         history.retry_event = event.number
+        history.interruption_event = 0
         history.was_idle = False
         self._end_attempt()
         self._is_inherited = event.type == "run.offered"
 
     def _end_attempt(self) -> None:
         self._history.earlier_patches = {name for _, name in self._history.patches}
+
+    def _interrupted(self, event: Event) -> None:
+        self._history.interruption_event = event.number
 
     def _cancel_delivered(self, event: Event) -> None:
         history = self._history
@@ -284,7 +288,7 @@ class JournalReader:
     def _late_result(self, event: Event) -> None:
         history = self._history
         late = _late_step(event, self._code)
-        if late is None:
+        if late is None or history.markers.is_discarded(late.position):
             return
         index_twins(late.details.twins, history.twins)
         is_awaiting_retry = history.undone.twin_of(late) is not None and late.position not in history.recorded
@@ -354,6 +358,8 @@ _READERS: dict[str, Callable[[JournalReader, Event], None]] = {
     "run.parked": JournalReader._parked,
     "run.recovered": JournalReader._recovered,
     **dict.fromkeys(SETTING_ASIDE, JournalReader._set_aside),
+    "run.cancelling": JournalReader._interrupted,
+    "run.timed-out": JournalReader._interrupted,
     CANCEL: JournalReader._cancel_delivered,
     **dict.fromkeys(BEGINNINGS, JournalReader._begun),
     **dict.fromkeys(COMPLETIONS | SAGA_FACTS | SAGA_OUTCOMES, JournalReader._completed),

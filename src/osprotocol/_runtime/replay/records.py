@@ -160,6 +160,11 @@ class Recorded:
         return self.kind == "step" and (self.name or "").startswith(START_STEP)
 
     @property
+    def begins_saga(self) -> bool:
+        """Whether it is the start of a block of `ctx.saga`."""
+        return self.last.type == saga_records.STARTED
+
+    @property
     def is_call(self) -> bool:
         """Whether it is a step or a child run, which a retry can reuse at any position."""
         return self.kind in _CALLS

@@ -14,6 +14,7 @@ from osprotocol._lifecycle.positions import after, behind, furthest, host_of, is
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.replay.saga_outline import SagaOutline
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import UnreadAnswer
 
@@ -22,7 +23,7 @@ class RetryPlan(NamedTuple):
     """The operations that lose their positions in a retry. All others replay.
 
     Attributes:
-        forgotten: the positions of those that are executed again.
+        forgotten: the positions of those that are executed again. With a saga, all positions inside it.
         offered: the positions of those whose outcomes are reused if the code makes the same call.
         cut_off: the forgotten at-most-once steps that may have had their effect. A person is asked about them.
     """
@@ -34,19 +35,40 @@ class RetryPlan(NamedTuple):
 
 def plan_retry(history: History, causes: Sequence[str], *, is_automatic: bool = False) -> RetryPlan:
     """Plan the retry of an attempt, given the positions of the failures that ended it."""
-    failures = _unhandled_failures(history, causes)
-    repeats = _failures_to_repeat(history, failures, causes, is_automatic=is_automatic)
+    sagas = SagaOutline(history)
+    failures = _unhandled_failures(sagas.history, causes) | sagas.failures(causes)
+    repeats = _failures_to_repeat(sagas.history, failures, sagas.causes_among(causes), is_automatic=is_automatic)
     if repeats is None:
         return RetryPlan()
+    stopped = filter(sagas.was_stopped, causes)
+    repeatable = _without([*repeats, *stopped], sagas.settled(failures))
+    return _plan(sagas, repeatable, failures, is_automatic=is_automatic)
+
+
+def plan_after_interruption(history: History, *, is_automatic: bool = False) -> RetryPlan:
+    """Plan the retry of an attempt that a cancel or its timeout has ended. Only the sagas that this undid repeat."""
+    sagas = SagaOutline(history)
+    interrupted = sagas.interrupted()
+    if not interrupted:
+        return RetryPlan()
+    return _plan(sagas, interrupted, (), is_automatic=is_automatic)
+
+
+def _plan(sagas: SagaOutline, failed: Collection[str], failures: Collection[str], *, is_automatic: bool) -> RetryPlan:
+    """Return the plan that executes again what has `failed`, which is some of all `failures`."""
+    history = sagas.history
+    repeats = dict.fromkeys((*failed, *sagas.stopped_by(failed)))
+    cleanup = _cleanup_after(history, repeats)
+    pinned = sagas.pinned(repeats, cleanup)
     seen = _outcomes_from(history, repeats)
-    dependents = _dependents(history, repeats, seen)
-    withdrawn = _withdrawn_in_hosts(history, filter(failures.__contains__, seen))
-    reusable = [*_worth_reusing(dependents, repeats, is_automatic=is_automatic), *withdrawn.steps_in_doubt]
+    dependents = _dependents(history, repeats, seen, cleanup, pinned)
+    withdrawn = _withdrawn_in_hosts(history, _without(filter(failures.__contains__, seen), pinned))
+    reusable = [*_worth_reusing(sagas, dependents, repeats, is_automatic=is_automatic), *withdrawn.steps_in_doubt]
     outdated = [*_unread_messages(history, {*repeats, *dependents}), *_finished_late(history, reusable)]
 
     offered = _without(reusable, outdated)
     forgotten = _without([*repeats, *dependents, *withdrawn.children, *outdated], offered)
-    return RetryPlan(forgotten, offered, _cut_off(history, forgotten))
+    return RetryPlan(sagas.expanded(forgotten), offered, _cut_off(history, forgotten))
 
 
 def _without(positions: Iterable[str], others: Iterable[str]) -> tuple[str, ...]:
@@ -109,14 +131,16 @@ def _outcomes_from(history: History, failures: Collection[str]) -> list[str]:
     return list(dropwhile(lambda position: position not in failures, outcomes))
 
 
-def _dependents(history: History, failures: Collection[str], seen: Iterable[str]) -> dict[str, Recorded]:
+def _dependents(
+    history: History, failures: Collection[str], seen: Iterable[str], cleanup: Iterable[str], pinned: Set[str]
+) -> dict[str, Recorded]:
     """Return the operations that were called after the code saw the first failure, by position.
 
     Outcomes are delivered one at a time, and the code makes its next call at once. So that holds for whatever follows
-    one of the outcomes that it has `seen` since, in any branch.
+    one of the outcomes that it has `seen` since, in any branch, unless a saga has `pinned` it.
     """
-    positions = (*behind(history.recorded, seen), *hosted_after(history, failures), *_cleanup_after(history, failures))
-    return {position: history.recorded[position] for position in positions if position not in failures}
+    positions = (*behind(history.recorded, seen), *hosted_after(history, failures), *cleanup)
+    return {position: history.recorded[position] for position in _without(positions, (*failures, *pinned))}
 
 
 def hosted_after(history: History, outcomes: Iterable[str]) -> list[str]:
@@ -172,14 +196,20 @@ def _withdrawn_in_hosts(history: History, failures: Iterable[str]) -> _Withdrawn
 # --------------------------------------------------------- what can be reused
 
 
-def _worth_reusing(dependents: Mapping[str, Recorded], failures: Iterable[str], *, is_automatic: bool) -> list[str]:
+def _worth_reusing(
+    sagas: SagaOutline, dependents: Mapping[str, Recorded], failures: Iterable[str], *, is_automatic: bool
+) -> list[str]:
     """Return the positions of the dependents that a retry should not simply execute again."""
     behind_failures = set(behind(dependents, failures))
     found = []
     for position, record in dependents.items():
-        if record.kind == "sleep" and position in behind_failures:
+        if position in sagas.undone:
+            continue
+        # A completed saga must not wait again halfway: a rollback there would undo only a part of its work.
+        may_wait_again = not sagas.is_in_block(position)
+        if may_wait_again and record.kind == "sleep" and position in behind_failures:
             continue  # it keeps a repeated operation apart from what follows
-        if not is_automatic and record.is_denied:
+        if may_wait_again and not is_automatic and record.is_denied:
             continue  # whoever retries by hand wants the approval to be requested again
         # Even in a retry, a person decides whether to repeat a step that may have had its effect.
         if record.completed is not None or record.is_in_doubt:

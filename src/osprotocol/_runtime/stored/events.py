@@ -41,6 +41,8 @@ STOPPED_TURN = "<stopped>."
 
 KEY = "idempotencyKey"
 """The field in which a step's start or failure has its idempotency key, if that is not derived from its position."""
+RECEIPT_MARK = "#"
+"""Precedes the random part in the idempotency key of a transactional step."""
 RUN = "failedIn"
 """The field in which an inherited failure has the id of the run in which it happened. Its text names that run."""
 

@@ -9,9 +9,10 @@ To add one, write its class, and add it to `Marker` and `parse_marker`. Record i
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import ClassVar, TypeAlias
+from typing import ClassVar, NamedTuple, TypeAlias
 
 from osprotocol._runtime.stored.fingerprints import Twin, format_twin, parse_details
+from osprotocol._values.json import decode, encode
 
 WHOLE_RUN = "1"
 """The position of the markers that are about no single operation."""
@@ -129,6 +130,59 @@ class ToolCall:
         return name if self.number is None else f"{name} {self.number}"
 
 
+@dataclass(frozen=True)
+class DiscardedSaga:
+    """A retry has discarded the saga here, whose body had this `branch`."""
+
+    branch: int
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol discarded {self.branch}"
+
+
+@dataclass(frozen=True)
+class OfferedSaga:
+    """A retry may reuse the work of the completed saga that was here. Its value is the branch of that body."""
+
+    name: ClassVar[str] = "osprotocol offered"
+
+
+@dataclass(frozen=True)
+class UndoneCall:
+    """A discarded saga had a call here that may not be safe to repeat. Its value has the `Facts`."""
+
+    name: ClassVar[str] = "osprotocol undone"
+
+    class Facts(NamedTuple):
+        """Which call it was. If `nested`, the run that it has started may have executed an at-most-once step."""
+
+        kind: str
+        name: str
+        arguments: str
+        nested: bool
+
+        @property
+        def text(self) -> str:
+            return encode(self._asdict())
+
+        @classmethod
+        def parse(cls, text: str | None) -> UndoneCall.Facts:
+            fields = decode(text)
+            return cls._make(fields[name] for name in cls._fields)
+
+
+@dataclass(frozen=True)
+class RepeatedCall:
+    """The call here repeats the `UndoneCall` at an `earlier` position, so no other call is taken for that."""
+
+    earlier: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol repeats {self.earlier}"
+
+
 Marker: TypeAlias = (
     Cleanup
     | CountedDraws
@@ -141,7 +195,20 @@ Marker: TypeAlias = (
     | AdapterPath
     | Verdict
     | ToolCall
+    | DiscardedSaga
+    | OfferedSaga
+    | UndoneCall
+    | RepeatedCall
 )
+_WITHOUT_FIELDS: tuple[Marker, ...] = (
+    Cleanup(),
+    CountedDraws(),
+    UnreadAnswer(),
+    FirstStep(),
+    OfferedSaga(),
+    UndoneCall(),
+)
+_BY_NAME = {marker.name: marker for marker in _WITHOUT_FIELDS}
 
 
 def is_marker(name: str) -> bool:
@@ -159,14 +226,6 @@ def parse_marker(name: str) -> Marker | None:
     if not is_marker(name):
         return None
     match name.removeprefix(_PREFIX).split(" "):
-        case ["cleanup"]:
-            return Cleanup()
-        case ["draws"]:
-            return CountedDraws()
-        case ["unread"]:
-            return UnreadAnswer()
-        case ["first", "step"]:
-            return FirstStep()
         case ["declined", patch]:
             return DeclinedPatch(patch)
         case ["old", patch]:
@@ -183,5 +242,9 @@ def parse_marker(name: str) -> Marker | None:
             return ToolCall(digest)
         case ["call", digest, number] if number.isdecimal():
             return ToolCall(digest, int(number))
+        case ["discarded", branch] if branch.isdecimal():
+            return DiscardedSaga(int(branch))
+        case ["repeats", earlier]:
+            return RepeatedCall(earlier)
         case _:
-            return None
+            return _BY_NAME.get(name)

@@ -1,0 +1,175 @@
+"""What the sagas of a run, of its descendants and of its ancestors mean for a retry or fork."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import chain
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.state import START_STEP, Event, RunState
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.replay.retry_plan import RetryPlan
+from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
+from osprotocol._runtime.stored.events import KEY, PATCH, RECEIPT_MARK
+from osprotocol._runtime.stored.markers import DiscardedSaga, UndoneCall
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.reader import last_successor
+from osprotocol._store.transaction import Transaction, run_of_row
+from osprotocol._values.json import decode_or
+from osprotocol.errors import InvalidTransitionError, _prices
+
+_UNDO_BY_HAND = f"check what is left of that work and undo it by hand, then start a new run ({_prices.NEW_RUN})"
+
+# ------------------------------------------------------- undos that have not run
+
+
+def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPlan) -> str | None:
+    """Return why there is no retry, and what to do, if an undo was skipped here or in a child run that would repeat."""
+    if (problem := _missing_undo(history)) is not None:
+        return f"it {problem}; {_UNDO_BY_HAND}"
+    for run in _families_of(transaction, _newest_runs(transaction, _children_to_repeat(history, plan))):
+        if run.format < SAGAS or not run.is_final:
+            continue
+        if (problem := _missing_undo(read_journal(transaction.journal(run.key)))) is not None:
+            return f"its child run {run.id} {problem}; {_UNDO_BY_HAND}"
+    return None
+
+
+def _missing_undo(history: History) -> str | None:
+    for position, block in history.saga_blocks().items():
+        if block.is_open:
+            return f"has ended before the saga at position {position} was rolled back"
+        if block.skipped:
+            return f"has skipped the undo {block.skipped[0]} of the saga at position {position}"
+    return None
+
+
+def _children_to_repeat(history: History, plan: RetryPlan) -> Iterator[Recorded]:
+    forgotten = set(plan.forgotten)
+    for record in (*history.recorded.values(), *history.reusable):
+        if record.kind == "child" and (record.completed is None or record.position in forgotten):
+            yield record
+
+
+def _newest_runs(transaction: Transaction, records: Iterable[Recorded]) -> list[RunState]:
+    """Return the runs that these records have started, or their last successors."""
+    ids = list(filter(None, (record.run_id for record in records)))
+    rows = transaction.prefetch("load_run_by_id", ((run_id,) for run_id in ids))
+    transaction.preload(run_of_row(row).key for row in rows)
+    return list(filter(None, (last_successor(transaction.find, run_id) for run_id in ids)))
+
+
+def _families_of(transaction: Transaction, runs: list[RunState]) -> list[RunState]:
+    """Return these runs and their descendants."""
+    transaction.prefetch("family", ((run.key,) for run in runs))
+    keys = [key for run in runs for key in transaction.keys("family", run.key)]
+    transaction.preload(keys)
+    return list(map(transaction.state, keys))
+
+
+# ------------------------------------------------- calls that must not run twice
+
+
+def calls_to_confirm(
+    transaction: Transaction, history: History, plan: RetryPlan, *, is_automatic: bool
+) -> list[c.Note]:
+    """Return the markers of the calls in discarded sagas that only a person may have executed again."""
+    blocks = history.saga_blocks()
+    discarded = blocks.keys() & plan.forgotten
+    if not discarded:
+        return []
+    calls = [
+        record
+        for position, record in history.recorded.items()
+        if record.is_call and block_of(position, discarded) and not is_in_rollback(position, blocks)
+    ]
+    started = _families_of(transaction, _newest_runs(transaction, calls))
+    transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in started))
+    notes = []
+    for call in calls:
+        is_nested = call.run_id is not None and _may_have_unrepeatable_step(transaction, call.run_id)
+        if is_nested or _may_be_unrepeatable(call, is_automatic=is_automatic):
+            facts = UndoneCall.Facts(call.kind, call.name or "", call.fingerprint.arguments, is_nested)
+            notes.append(c.Note(PATCH, facts.text, call.position, UndoneCall.name))
+    return notes
+
+
+def _may_be_unrepeatable(call: Recorded, *, is_automatic: bool) -> bool:
+    """Return whether a call has had its effect, or may have, and its function may be `at_most_once`."""
+    if call.is_start:
+        return call.run_id is not None  # its task may have yet to begin
+    if call.kind != "step" or call.is_tentative:
+        return False
+    has_failed_cleanly = call.failure is not None and not call.has_unknown_effect
+    if has_failed_cleanly and not is_automatic:
+        return False  # as outside a saga, whoever retries has decided that
+    if call.begun is None:
+        is_copied = call.code is None or call.last.started_at is None  # without the record of its start
+        return is_copied
+    return call.begun.type == "request.opened" or _is_intent(call.begun)
+
+
+def _may_have_unrepeatable_step(transaction: Transaction, run_id: str) -> bool:
+    run = transaction.find(run_id)
+    if run is None:
+        return True  # it was deleted
+    family = _families_of(transaction, [run])
+    if any(member.chapter > 1 for member in family):
+        return True  # the records of its earlier chapters may be gone
+    return any(map(_is_intent, chain.from_iterable(transaction.journal(member.key) for member in family)))
+
+
+def _is_intent(event: Event) -> bool:
+    """Return whether a record announces an at-most-once step. A `ctx.start` and a transactional step have one too."""
+    if event.type != "step.started" or (event.name or "").startswith(START_STEP):
+        return False
+    return RECEIPT_MARK not in decode_or(event.value, dict, {}).get(KEY, "")
+
+
+# ---------------------------------------------------------------- related runs
+
+
+def check_ancestors(transaction: Transaction, state: RunState, action: str) -> None:
+    """Reject the retry or fork of a child run whose work an ancestor has undone, or still may.
+
+    Raises:
+        InvalidTransitionError: it belongs to a saga that has not completed.
+    """
+    run = state
+    while run.parent is not None:
+        parent = transaction.state(run.parent)
+        if parent.format >= SAGAS and _may_be_undone(transaction, run, parent):
+            advice = (
+                f"it is part of a saga of run {parent.id}, which has undone its work or still may; "
+                f"if that run has failed, retry it instead"
+            )
+            raise InvalidTransitionError(state.id, action, state.status.value, advice)
+        run = parent
+
+
+def _may_be_undone(transaction: Transaction, child: RunState, parent: RunState) -> bool:
+    if child.position is None or transaction.rows("in_past_chapter", child.key):
+        return False
+    history = read_journal(transaction.journal(parent.key))
+    if child.position not in history.recorded:
+        return history.markers.is_discarded(child.position)
+    incomplete = {position for position, block in history.saga_blocks().items() if block.completed is None}
+    return block_of(child.position, incomplete) is not None
+
+
+def avoid_undone_branches(transaction: Transaction, kept: History, other: RunState | None) -> None:
+    """Give the sagas of a copy other random values than those that a run with the same seed has rolled back.
+
+    The code may pass one as an idempotency key, and a service would then take the undone call for done.
+    """
+    if other is None or other.format < SAGAS:
+        return
+    history = read_journal(transaction.journal(other.key))
+    for position, marker in history.markers.of(DiscardedSaga):
+        kept.note_patch(position, marker.name)
+    for position, block in history.saga_blocks().items():
+        if block.completed is None and position not in kept.recorded:
+            kept.note_patch(position, DiscardedSaga(block.branch).name)
