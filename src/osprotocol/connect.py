@@ -358,9 +358,20 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
             set_own_run = _watch_earlier_runs(engine_of(client))
             execution = await created.start_alone()
             set_own_run(execution.id)
-            return await execution.result
+            try:
+                return await execution.result
+            finally:
+                if execution.status.is_final:
+                    await _wait_for_child_rollbacks(engine_of(client), execution.id)
 
     return _run_without_loop(main)
+
+
+async def _wait_for_child_rollbacks(engine: Any, run_id: str) -> None:
+    if engine.name == "embedded":
+        from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks
+
+        await wait_for_child_rollbacks(engine, run_id)
 
 
 def _watch_earlier_runs(engine: Any) -> Callable[[str], None]:

@@ -424,7 +424,7 @@ class Execution(Generic[R_co]):
         Args:
             reason: recorded with the run. Overrides `Cancel.reason`.
             by: who cancels. Default: `Client.person`.
-            graceful: False ends the run immediately, without cleanup. Default: `Cancel.graceful`.
+            graceful: False ends the run immediately, without cleanup or undos. Default: `Cancel.graceful`.
 
         Survives a crash: the cancellation, its reason and its deadline.
 

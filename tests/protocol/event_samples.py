@@ -94,7 +94,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"current, total, message": "as in `report_progress`"},
             {"data": {"current": 1, "total": 3, "message": "draft written"}},
         ),
-        "run.status": Sample("The status changed without another event.", {}, {"status": "awaiting"}),
+        "run.status": Sample("The run's state changed without another event.", {}, {"status": "awaiting"}),
         "run.retrying": Sample(
             "An attempt failed, and the run is retried.",
             {"attempt": "number of that attempt", "error": "`type` and `message`", "retryAt": "start of the next one"}
@@ -401,6 +401,36 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "approved, reason, approvedBy, timestamp, outcome, responses, runId": "of an approval",
             },
             {"key": "5", "name": "input", "data": {"expired": False, "value": "A title"}},
+        ),
+    },
+    "Sagas": {
+        "saga.started": Sample(
+            "The code entered a block of `ctx.saga()`.",
+            {"branch": "with 1 and the key `3`, keys in the block begin with `3.1.`, and in its rollback with `3.2.`"},
+            {"key": "3", "name": "saga", "data": {"branch": 1}},
+        ),
+        "saga.undo-registered": Sample(
+            "The code called `saga.undo` with the step `name`.",
+            {"saga": "key of the block"},
+            {"key": "3.1.1", "name": "refund", "data": {"saga": "3"}},
+        ),
+        "saga.completed": Sample(
+            "The block ended normally. An enclosing block takes over its undos.",
+            {},
+            {"key": "3.1.5", "name": "saga", "data": {}},
+        ),
+        "saga.rolling-back": Sample(
+            "The rollback of a block began. Its undos have the events of steps.",
+            {
+                "cause": "`error`, `stop` of its branch, `cancel`, `timeout`, or `cut-off` if a cleanup took too long",
+                "undos": "their names, in the order in which they run",
+            },
+            {"key": "3.2.1", "name": "saga", "data": {"cause": "error", "undos": ["recall", "refund"]}},
+        ),
+        "saga.rolled-back": Sample(
+            "The rollback ended.",
+            {"skipped": "names of the undos that a person skipped"},
+            {"key": "3.2.4", "name": "saga", "data": {"skipped": []}},
         ),
     },
     "Chapters": {

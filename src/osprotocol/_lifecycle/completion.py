@@ -18,10 +18,10 @@ from osprotocol._lifecycle.commands import (
     UnfinishedCleanup,
 )
 from osprotocol._lifecycle.formats import NEWEST_FORMAT, SAFE_RECOVERY
-from osprotocol._lifecycle.holds import RESTORED, attention_for
+from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request
 from osprotocol._lifecycle.policy import Policy, backoff_us
 from osprotocol._lifecycle.retries import note_failure
-from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import AlreadyRetriedError
@@ -83,7 +83,7 @@ def cancel(transition: Transition, command: Cancel) -> None:
         if not command.following:
             raise transition.rejection("cancel")
         return
-    graceful = transition.policy.graceful if command.graceful is None else command.graceful
+    graceful = _is_graceful(transition, command)
     reason = command.reason if command.reason is not None else transition.policy.cancel_reason
     if state.attempt == 0 or not graceful:
         if state.cancel == "none" or command.reason is not None:
@@ -99,6 +99,15 @@ def cancel(transition: Transition, command: Cancel) -> None:
     else:
         begin_cancel(transition, command.by, reason, is_confirmed=command.is_confirmed)
         transition.reply = "cancelling"
+
+
+def _is_graceful(transition: Transition, command: Cancel) -> bool:
+    """Return whether a cancel lets the code run. A rollback that is under way or due yields only to explicit force."""
+    if command.graceful is not None:
+        return command.graceful
+    state = transition.state
+    is_rollback_due = state.saga is not None and state.cancel == "cancelling"
+    return transition.policy.graceful or state.saga == "undoing" or is_rollback_due
 
 
 def cleanup_deadline(transition: Transition, wait_us: int = 0) -> int | None:
@@ -165,7 +174,7 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
     is_confirmed |= is_since and not _AUTOMATIC.fullmatch(by)
     if attention_for(state, "mismatch") or (restored and not is_confirmed):
         transition.require_format(SAFE_RECOVERY)  # an older worker would not wait for the answer
-    transition.close_open_requests(but=None if is_confirmed else restored)
+    _close_for_cancel(transition, None if is_confirmed else restored)
     deadline = cleanup_deadline(transition)
     deadline_text = None if deadline is None else to_iso(deadline)
     number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
@@ -178,11 +187,17 @@ def begin_cancel(transition: Transition, by: str, reason: str | None, *, is_conf
         attempt_at=state.attempt_at or transition.now,  # between two attempts, the cleanup is part of the last
         wake_at=None,
         retry_at=None,
-        retrying=None,
+        retrying=state.retrying if state.saga == "undoing" else None,
     )
     transition.wake(number)
     if state.children_moving or state.children_waiting:
         transition.follow("children", cancel_for_children(state)._replace(is_confirmed=is_confirmed))
+
+
+def _close_for_cancel(transition: Transition, hold: RequestState | None) -> None:
+    """Close the open requests, except for a hold that stays, and those of a rollback, which outlasts the cancel."""
+    kept = [request for request in transition.state.requests if request is hold or is_undo_request(request)]
+    transition.close_open_requests(but=kept)
 
 
 def cancel_for_children(state: RunState) -> Cancel:

@@ -53,7 +53,12 @@ def attention_for(state: RunState, reason: str) -> RequestState | None:
 
 def is_undo_request(request: RequestState) -> bool:
     """Return whether a rollback has asked this, open or not."""
-    return request.kind == "attention" and decode_or(request.payload or "{}", dict, {}).get("reason") == UNDO
+    return request.kind == "attention" and is_about_undo(request.kind, decode_or(request.payload, dict, {}))
+
+
+def is_about_undo(kind: str, payload: object) -> bool:
+    """As `is_undo_request`, for the kind and the decoded payload of a request."""
+    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == UNDO
 
 
 def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:

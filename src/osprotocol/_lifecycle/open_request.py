@@ -11,10 +11,10 @@ from osprotocol._lifecycle.eligibility import check_quorum, identity
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.pauses import pass_down
 from osprotocol._lifecycle.rules import Rules, text_of
-from osprotocol._lifecycle.state import RequestState
+from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import encode
-from osprotocol.errors import LimitExceededError
+from osprotocol.errors import LimitExceededError, _prices
 
 
 def check_open_request_limit(run_id: str, count: int) -> None:
@@ -37,8 +37,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     if state.cancel == "cancelling":
         transition.require_format(SAFE_RECOVERY)
         transition.set(cancel_deadline=None)
-        advice = f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it."
-        command = command._replace(prompt=f"{command.prompt} {advice}")
+        command = command._replace(prompt=f"{command.prompt} {_advice_while_cancelling(state)}")
     rules = _rules(transition, command)
     check_quorum((*command.approvers, *rules.escalate_to), command.required, rules.excluded)
     if command.kind != "attention":
@@ -81,6 +80,11 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     if command.position is None and command.kind != "attention":
         pass_down(transition)
     transition.reply = request
+
+
+def _advice_while_cancelling(state: RunState) -> str:
+    price = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
+    return f"The run is cancelling, and its cleanup waits for this; 'osp cancel {state.id} --force' skips it{price}."
 
 
 def request_event_data(request: RequestState) -> dict[str, Any]:

@@ -35,6 +35,7 @@ from osprotocol.protocol.snapshot import (
 )
 
 DAMAGED = "its record in the database is damaged, so some fields are missing here; restore a backup"
+ROLLBACK_PROGRESS = "rolling back its saga"
 
 
 def _moment(instant: int | None) -> datetime | None:
@@ -90,8 +91,9 @@ def readable_moment(instant: Any) -> datetime:
 
 
 def progress_of(state: RunState) -> ExecutionProgress:
-    """How far the run says it is."""
-    return ExecutionProgress(current=state.progress_current, total=state.progress_total, message=state.progress_message)
+    """How far the run says it is. During a rollback, its own message is out of date."""
+    message = ROLLBACK_PROGRESS if state.saga == "undoing" else state.progress_message
+    return ExecutionProgress(current=state.progress_current, total=state.progress_total, message=message)
 
 
 @reads_stored

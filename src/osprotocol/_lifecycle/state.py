@@ -105,7 +105,7 @@ class RunState:
         children_paused_at: since when all its moving children are paused, if a timeout depends on that.
         active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock`.
         start_functions: JSON of the names of the deciding functions that its start gave, such as ``should_retry``.
-        saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while one rolls back. A run that ends there keeps it.
+        saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while one rolls back. None after the run's end.
     """
 
     key: int = 0

@@ -78,10 +78,10 @@ class Transition:
         others = [known for known in self.state.requests if known.is_open and known.key != request.key]
         self.set(requests=(*others, request), open_requests=len(others) + request.is_open)
 
-    def close_open_requests(self, position: str | None = None, *, but: RequestState | None = None) -> None:
+    def close_open_requests(self, position: str | None = None, *, but: Sequence[RequestState] = ()) -> None:
         """Cancel all open requests, or only those at `position`."""
         for request in self.state.requests:
-            if request.is_open and position in (None, request.position) and request is not but:
+            if request.is_open and position in (None, request.position) and request not in but:
                 self.put(request._replace(status="cancelled", closed_at=self.now))
                 data = {"requestId": request.id, "outcome": "cancelled"}
                 self.emit("request.closed", data, request.position, request.kind)
@@ -148,6 +148,7 @@ class Transition:
         state.wake = 0
         state.cancel = "none"
         state.cancel_deadline = state.pause_at = state.pause_settled_at = None
+        state.saga = None
         state.error = error
 
     def decision(self) -> Decision:

@@ -134,6 +134,23 @@ def _digest_of(text: str) -> str:
     return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
 
 
+def append_to_chain(
+    change_many: Callable[[str, list[Any]], None], records: Iterable[AuditRecord], number: int, before: str
+) -> tuple[int, str]:
+    """Write records after the one with this number and hash. Return the number and hash of the last."""
+    rows, texts = [], []
+    for record, text in map(split_text, records):
+        number += 1
+        if text is not None:
+            texts.append((number, record.run, text))
+        before = chained(before, number, record)
+        rows.append((number, *record, before))
+    change_many("add_audit", rows)
+    if texts:
+        change_many("add_audit_text", texts)
+    return number, before
+
+
 def chained(previous: str, number: int, record: AuditRecord) -> str:
     """Return the hash of a record, which covers the hash of the previous one."""
     return hashlib.sha256(encode([previous, number, *record]).encode()).hexdigest()

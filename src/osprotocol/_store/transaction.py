@@ -42,9 +42,10 @@ from osprotocol._lifecycle.state import (
     reader_of,
 )
 from osprotocol._store.altered import Altered
-from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of, split_text
+from osprotocol._store.audit import LOCAL, AuditRecord, append_to_chain, record_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
+from osprotocol._store.skipped_undos import describe_skipped_undos
 from osprotocol._tracing.error_log import is_refusal
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.json import encode
@@ -216,6 +217,7 @@ class Transaction(ABC):
         # The changes of the current operation, to undo them if it is rejected.
         self._undo: list[tuple[Altered, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
+        self._staged_logs: tuple[LogRow, ...] = ()
         self._audit: list[AuditRecord] = []
         self._staged_audit: list[AuditRecord] = []
         self._replies: dict[str, tuple[str, str | None]] = {}
@@ -541,6 +543,13 @@ class Transaction(ABC):
                 self._has_large = True
         if decision.requests:
             self._stage_requests(decision.requests)
+        if state.ended_at is not None:
+            self._stage_skipped_undos(state, before)
+
+    def _stage_skipped_undos(self, ended: RunState, before: RunState | None) -> None:
+        was_in_saga = before is not None and before.saga is not None
+        if was_in_saga and (text := describe_skipped_undos(ended, self.journal)):
+            self._staged_logs += (LogRow(ended.key, self.now, "warning", text, ended.attempt),)
 
     def _stage_queues(self, state: RunState, former_queue: str | None, *, is_new: bool) -> None:
         """Note the queue that a run is in and one that it has left, and whether they may have a run to admit."""
@@ -629,6 +638,9 @@ class Transaction(ABC):
     def keep(self) -> None:
         """Make the staged changes part of the transaction."""
         self._undo.clear()
+        if self._staged_logs:
+            self._logs += self._staged_logs
+            self._staged_logs = ()
         if self._staged_requests:
             for request in self._staged_requests:
                 self._requests[request.key] = request
@@ -649,6 +661,7 @@ class Transaction(ABC):
             else:
                 altered.state, altered.is_rewritten = state, is_rewritten
         self._staged_requests, self._staged_audit, self._staged_replies = [], [], {}
+        self._staged_logs = ()
 
     @property
     def altered(self) -> Iterable[Altered]:
@@ -711,17 +724,7 @@ class Transaction(ABC):
     def _write_audit(self) -> tuple[int, str]:
         """Append the audit records to the chain. Returns the number and hash of the last."""
         number, before = next(iter(self.rows("newest_audit", 1)), (0, ""))
-        rows, texts = [], []
-        for record, text in map(split_text, self._audit):
-            number += 1
-            if text is not None:
-                texts.append((number, record.run, text))
-            before = chained(before, number, record)
-            rows.append((number, *record, before))
-        self.change_many("add_audit", rows)
-        if texts:
-            self.change_many("add_audit_text", texts)
-        return number, before
+        return append_to_chain(self.change_many, self._audit, number, before)
 
     def committed(self) -> dict[int, Change]:
         """Return the change of each run, for listeners."""

@@ -16,6 +16,7 @@ from osprotocol._lifecycle.eligibility import identity, name_key
 from osprotocol._lifecycle.notices import (
     parse_notice,
 )
+from osprotocol._lifecycle.snapshot import ROLLBACK_PROGRESS
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.errors._wording import failed_child_workflows, without_run_suffix
@@ -32,8 +33,15 @@ _ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed"
 # ----------------------------------------------------------------------- runs
 
 
+def is_rolling_back(run: RunSnapshot) -> bool:
+    """Return whether a run says that it is rolling back. This is for wording; rules read `RunState.saga`."""
+    return run.progress.message == ROLLBACK_PROGRESS
+
+
 def status_words(run: RunSnapshot) -> str:
     """Return the status for a sentence or badge: ``failed``, ``cancelling``, ``paused``, ``waiting for Maria``."""
+    if is_rolling_back(run) and own_pause(run) is None:
+        return "rolling back"
     if run.cancelling:
         return "cancelling"
     if run.status is not RunStatus.AWAITING:

@@ -26,6 +26,7 @@ EventType = Literal[
     "child.started", "child.moving", "child.waiting", "child.held", "child.spent", "child.ended", "child.completed",
     "request.opened", "request.changed", "request.voted", "request.delegated", "request.escalated", "request.closed",
     "request.reopened", "request.completed",
+    "saga.started", "saga.undo-registered", "saga.completed", "saga.rolling-back", "saga.rolled-back",
     "record.accepted", "patch.taken", "callback.error", "state.published", "call.answered",
 ]  # fmt: skip
 """What can happen to a run. A newer server may know more."""
@@ -107,11 +108,11 @@ class StepRecord(Wire):
 
     Attributes:
         key: position in the code.
-        kind: ``step``, ``sleep``, ``request`` or ``child``.
+        kind: ``step``, ``sleep``, ``request``, ``child``, or ``undo`` for a step of a saga's rollback.
         title: the description from `@step(title=...)`, if any.
         status: ``running``, ``completed``, ``failed`` or ``interrupted``. An interrupted step runs again when the run
             continues.
-        attempts: number of attempts so far.
+        attempts: number of attempts so far. Each skipped undo has a ``failed`` record with 0, after all others.
         progress: the progress that a running step reported.
         arguments: the arguments of a failed step, with secrets redacted. Long values are truncated.
         large: set if the result is over 64 KiB. Over 1 MiB, `result` is only a preview.

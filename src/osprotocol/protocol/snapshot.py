@@ -18,7 +18,7 @@ class ExecutionProgress(Wire):
     Attributes:
         current: how much is done.
         total: how much there is to do; 0 if unknown.
-        message: what is happening.
+        message: what is happening. While a run executes undos, ``rolling back its saga``.
     """
 
     current: int = 0

@@ -20,7 +20,7 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
-from osprotocol.errors import CorruptDatabaseError
+from osprotocol.errors import CorruptDatabaseError, _prices
 from osprotocol.protocol import events as wire
 from osprotocol.protocol._previews import Holder, whole_bytes, with_damage, with_value
 from osprotocol.protocol.request import Request
@@ -145,10 +145,7 @@ def _worker_name(reader: Reader, key: int | None) -> str | None:
 def _stuck(reader: Reader, state: RunState) -> str | None:
     """Return why a run cannot continue by itself: a hung thread, a pause, a deadlock, or no worker for it."""
     if state.abandoned_step is not None and state.owner is not None:
-        return (
-            f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
-            f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'"
-        )
+        return _describe_abandoned_thread(state)
     if state.ready_at is not None or state.executing:
         for peer in map(Peer._make, reader.rows_for_display("living_workers")):
             if jam := jammed_in(peer.accepts).get(state.id):
@@ -174,6 +171,14 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
     return (
         f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
         f"write @workflow(name={name!r}) or @task(name={name!r})"
+    )
+
+
+def _describe_abandoned_thread(state: RunState) -> str:
+    price = "" if state.saga is None else f" ({_prices.FORCE_IN_SAGA})"
+    return (
+        f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
+        f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'{price}"
     )
 
 

@@ -8,8 +8,10 @@ from itertools import islice
 from typing import Any
 
 from osprotocol._engine.views.lists import one_of
-from osprotocol._engine.views.steps import StepRecords
+from osprotocol._engine.views.steps import StepRecords, read_steps
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.undos import ROLLBACK_EDGES
 from osprotocol._runtime.stored.events import SETTING_ASIDE
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
@@ -54,6 +56,7 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
     keys, found = [*seen.first_by_key], _Numbered()
 
     def about_them(types: Collection[str], start: int, end: int, most: int) -> list[tuple[Any, ...]]:
+        types = (*types, *ROLLBACK_EDGES)
         sql = _EVENTS.format(f"{one_of('position', keys)} OR {one_of('type', types)}")
         return reader.rows_for_display(sql, (run.key, start, end, *keys, *types, most))
 
@@ -69,4 +72,11 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
             rows = about_them({STEPS_RUNNING, *STEPS_OVER, *SETTING_ASIDE}, at, run.event, _AT_ONCE)
         else:
             rows = about_them(SETTING_ASIDE, at, run.event, _AT_ONCE) if may_be_set_aside else []
-    return Page(items=tuple(on_page()), next_cursor=str(last) if own and last < run.event else None)
+    if own and last < run.event:
+        return Page(items=tuple(on_page()), next_cursor=str(last))
+    return Page(items=(*on_page(), *_skipped_undos(reader, run)))
+
+
+def _skipped_undos(reader: Reader, run: RunState) -> list[StepRecord]:
+    """Return the records that end the last page. Only the whole journal shows them."""
+    return read_steps(reader, run).skipped if run.format >= SAGAS else []

@@ -8,8 +8,10 @@ from datetime import datetime
 from typing import Any
 
 from osprotocol._foundation.clock import to_datetime
+from osprotocol._lifecycle.saga_records import ROLLED_BACK
 from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.undos import Undo, Undos
 from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
@@ -24,20 +26,26 @@ _FAILURES = ("step.retrying", "step.failed")
 
 
 class StepRecords:
-    """Reads a run's events, in order; `records` has its operations in the order in which they began."""
+    """Reads a run's events, in order; `records` has its operations in the order in which they began.
+
+    Attributes:
+        skipped: a record for each undo that was skipped, by a person or by the end of the run.
+    """
 
     def __init__(self) -> None:
         self.records: dict[str, StepRecord] = {}
+        self.skipped: list[StepRecord] = []
+        self._undos = Undos()
         self._executing: set[str] = set()
         self._reusable: dict[str, StepRecord] = {}
 
     @reads_stored
     def read(self, event: Event) -> None:
         """Apply an event to the records."""
+        for undo in self._undos.read_stored(event):
+            self.skipped.append(_skipped(undo, event))
         if event.type in SETTING_ASIDE:
-            forgotten, offered = set_aside_by(event)
-            gone = {key: self.records.pop(key, None) for key in (*forgotten, *(offered or ()))}
-            self._reusable |= {key: record for key, record in gone.items() if record is not None}
+            self._set_aside(event)
         if self._restore_reused(event):
             return
         if event.type == STEPS_RUNNING:
@@ -52,6 +60,16 @@ class StepRecords:
                 del self.records[key]
         elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
             self._record(event)
+
+    def _set_aside(self, event: Event) -> None:
+        forgotten, offered = set_aside_by(event)
+        if event.type == "run.retrying":  # the next round of a saga has other positions, so the undone one can stay
+            forgotten = [key for key in forgotten if not self._undos.is_rolled_back(key)]
+        gone = {key: self.records.pop(key, None) for key in (*forgotten, *(offered or ()))}
+        self._reusable |= {key: record for key, record in gone.items() if record is not None}
+
+    def _kind_at(self, key: str, kind: str) -> str:
+        return "undo" if kind == "step" and self._undos.is_undo(key) else kind
 
     def _restore_reused(self, event: Event) -> bool:
         """If an event reuses an outcome from before a retry, restore its record and return True."""
@@ -70,7 +88,7 @@ class StepRecords:
         known = self.records.get(key)
         self.records[key] = StepRecord(
             key=key,
-            kind="step",
+            kind=self._kind_at(key, "step"),
             name=facts["name"],
             title=facts.get("title"),
             status="running",
@@ -94,13 +112,13 @@ class StepRecords:
             return
         self._executing.discard(key)
         known = self.records.get(key)
-        if known is not None and known.kind == "step" and event.type == "request.opened":
+        if known is not None and known.kind in ("step", "undo") and event.type == "request.opened":
             return  # an attention request about the step's unknown outcome
         attempts = known.attempts if known is not None else 1
         arguments = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
         record = StepRecord(
             key=key,
-            kind=known.kind if known is not None else event.type.partition(".")[0],
+            kind=known.kind if known is not None else self._kind_at(key, event.type.partition(".")[0]),
             name=event.name or "",
             title=event.title,
             status="running",
@@ -118,6 +136,19 @@ class StepRecords:
                 error = ErrorInfo(type=type(damage).__name__, message=str(damage))
                 ended = {"status": "completed", "ended_at": readable_moment(event.at), "error": error}
                 self.records[key] = record.model_copy(update=ended)
+
+
+def _skipped(undo: Undo, event: Event) -> StepRecord:
+    why = "a person answered skip" if event.type == ROLLED_BACK else "the run ended without it"
+    return StepRecord(
+        key=undo.position,
+        kind="undo",
+        name=undo.name,
+        status="failed",
+        attempts=0,
+        ended_at=to_datetime(event.at),
+        error=ErrorInfo(type="Skipped", message=why),
+    )
 
 
 @reads_stored

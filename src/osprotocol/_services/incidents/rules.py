@@ -179,6 +179,11 @@ def _blocked(survey: Survey) -> Iterator[Incident]:
         )  # fmt: skip
 
 
+def _way_out_of(silence: Silence) -> str:
+    # A cancel would roll a saga back, and does not stop an undo.
+    return "cancel and retry" if silence.saga is None else "restart its worker"
+
+
 def _hung(survey: Survey) -> Iterator[Incident]:
     def has_lasted(one: Silence, unless_known: timedelta, at_least: timedelta = timedelta()) -> bool:
         limit = unless_known if one.usual_us is None else timedelta(microseconds=_HANG_FACTOR * one.usual_us)
@@ -191,7 +196,7 @@ def _hung(survey: Survey) -> Iterator[Incident]:
         usual = "has never completed before"
         if oldest.usual_us is not None:
             usual = f"normally takes up to {duration(oldest.usual_us / US_PER_MS)}"
-        remedy = f"cancel and retry ({_prices.CONTINUE}); then set a timeout, or report progress"
+        remedy = f"{_way_out_of(oldest)} ({_prices.CONTINUE}); then set a timeout, or report progress"
         unbounded = [one for one in runs if not one.has_timeout]
         yield Incident(
             "hung", name, len(runs), since,

@@ -28,6 +28,7 @@ class Silence(NamedTuple):
     Attributes:
         step: "" if it began too many events ago.
         usual_us: the longest time that is known to be normal; None if there is nothing to compare with.
+        saga: as in `RunState`.
     """
 
     run_id: str
@@ -36,6 +37,7 @@ class Silence(NamedTuple):
     since: int
     usual_us: int | None
     has_timeout: bool = False
+    saga: str | None = None
 
 
 def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Silence]:
@@ -43,8 +45,11 @@ def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Si
     rows = reader.rows_for_display("silent_runs", (now - SILENT_US,))
     reader.prefetch("last_events", ((key, _EVENTS) for key, *_ in rows))
     silent = [
-        (Silence(run_id, workflow, "", since, None), {abandoned: False} if abandoned else _running_steps(reader, key))
-        for key, run_id, workflow, worker, abandoned, since in rows
+        (
+            Silence(run_id, workflow, "", since, None, saga=saga),
+            {abandoned: False} if abandoned else _running_steps(reader, key),
+        )
+        for key, run_id, workflow, worker, abandoned, saga, since in rows
         if worker in workers
     ]
     names = sorted({run.workflow for run, steps in silent if set(steps) - {run.workflow}})  # a task is its only step

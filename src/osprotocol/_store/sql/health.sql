@@ -61,8 +61,8 @@ SELECT workflow, status FROM ended_runs WHERE status <> 'completed' GROUP BY wor
 
 -- Executing runs without an event since an instant.
 -- name: silent_runs
-SELECT key, id, workflow, worker, abandoned_step, last_at FROM (
-  SELECT key, id, workflow, (SELECT id FROM workers WHERE key = r.owner) AS worker, abandoned_step,
+SELECT key, id, workflow, worker, abandoned_step, saga, last_at FROM (
+  SELECT key, id, workflow, (SELECT id FROM workers WHERE key = r.owner) AS worker, abandoned_step, saga,
     (SELECT at FROM journal WHERE run = r.key ORDER BY number DESC LIMIT 1) AS last_at
   FROM runs r WHERE /* indexed */ (owner IS NOT NULL) AND (executing = 1 OR abandoned_step IS NOT NULL)
 ) AS owned WHERE last_at <= ?;

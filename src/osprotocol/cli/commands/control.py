@@ -95,7 +95,7 @@ async def cancel(
     runs: RunIds = None,
     reason: Reason = None,
     by: By = None,
-    force: Annotated[bool, typer.Option("--force", help="Cancel immediately, without cleanup.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Cancel immediately, without cleanup or undos.")] = False,
     *,
     chosen: RunFilter,
 ) -> ExitCode:

@@ -168,8 +168,8 @@ async def respond(
 ) -> None:
     """Answer an input or attention request.
 
-    Answer an input with its value. Answer attention with retry, with accept if the request offers it, or with
-    {"action": "skip", "value": ...} for an interrupted step.
+    Answer an input with its value. Answer attention with retry, with accept if the request offers it, with skip
+    for an undo, or with {"action": "skip", "value": ...} for an interrupted step.
     """
     async with session.connect() as client:
         execution, found = await find(client, request)

@@ -177,6 +177,8 @@ async def _follow(
                     write(to_json(execution.snapshot))
                 return detached.exit_code
             await _print_result(session, start.workflow, execution)
+            if is_worker:
+                await follower.wait_for_child_rollbacks()
             return _EXIT_CODE_BY_STATUS[status]
 
 

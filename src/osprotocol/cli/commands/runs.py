@@ -13,6 +13,7 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.outlines import UNFINISHED, Outline, count_activities
 from osprotocol._text.status import (
@@ -268,6 +269,8 @@ def _write_open_requests(requests: Sequence[Request]) -> None:
         line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(open_request)) else ""
         line += clean(starters_text(open_request.started_by, ", started by "))
         line += f"\n  {clean(note_of(open_request))}" if open_request.message else ""
+        if is_about_undo(open_request.kind, open_request.payload):
+            line += f"\n  'osp show {open_request.id}' explains the answers retry and skip"
         write("Open request:\n" + line)
 
 
@@ -333,6 +336,8 @@ def _step_status(step: StepRecord, run: Outline | None) -> str:
     """Return the status of a step, or what the run that it started is doing."""
     if run is not None:
         return run.activity
+    if step.kind == "undo" and not step.attempts:
+        return "skipped"
     return UNFINISHED if step.kind == "child" and step.status == "running" else step.status
 
 

@@ -13,6 +13,7 @@ from osprotocol._foundation import debugger
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
@@ -99,6 +100,25 @@ class Follower:
         finally:
             self.display.hide()
             await cancel_all(listening, showing, interrupted, stopped, attending)
+
+    async def wait_for_child_rollbacks(self) -> None:
+        """After the run's end, stay the worker of its children that still roll back, until a signal comes."""
+        from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks  # only a worker needs the engine
+
+        engine: Any = engine_of(self.client)
+        interrupts = self.interrupts
+        signal = interrupts.must_stop if interrupts.came.is_set() else interrupts.came
+        self._hold_steps(False)  # the run may have ended during the question after a Ctrl-C
+        interrupted = asyncio.create_task(signal.wait())
+        waiting = asyncio.create_task(wait_for_child_rollbacks(engine, self.execution.id))
+        try:
+            await asyncio.wait((waiting, interrupted), return_when=asyncio.FIRST_COMPLETED)
+            if waiting.done():
+                waiting.result()
+            else:
+                say(f"any unfinished child run {self._continue_hint}")
+        finally:
+            await cancel_all(waiting, interrupted)
 
     # ------------------------------------------------------------------ display
 
@@ -208,6 +228,8 @@ class Follower:
         if request.kind == "approval":
             by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
             return self._command(f"approve {request.id}{by}") + f"  (or: reject {request.id}{by})"
+        if is_about_undo(request.kind, request.payload):
+            return self._command(f"respond {request.id} retry") + f"  (or skip, whose price is in: show {request.id})"
         return self._command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")
 
     async def _prompt_user(self, request: Request) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
@@ -108,11 +109,16 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     if request.kind == "input":
         value = await ask_value(terminal, "Answer", request.schema_ or {})
     else:
-        can_accept = isinstance(request.payload, dict) and "accept" in request.payload
-        others = "accept" if can_accept else '{"action": "skip", "value": ...} to skip an interrupted step'
-        say(f"  Answer retry, or {others}.")
+        say(f"  Answer retry, or {_other_answer(request)}.")
         value = await ask_value(terminal, "Answer", {})
     return await request.respond(value)
+
+
+def _other_answer(request: Request) -> str:
+    if is_about_undo(request.kind, request.payload):
+        return "skip"
+    can_accept = isinstance(request.payload, dict) and "accept" in request.payload
+    return "accept" if can_accept else '{"action": "skip", "value": ...} to skip an interrupted step'
 
 
 def votes_and_expiry_text(request: Request) -> str:

@@ -137,7 +137,7 @@ async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bo
     elif bar.outcome == "completed" and "result" in data:
         detail["result"], detail["large"] = data["result"], events[-1].large
     # A fork inherits the outcomes up to its fork point, failures too; a retry repeats what ended the run.
-    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and not bar.is_superseded
+    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and bar.is_lasting
     detail["is_cause"] = is_cause
     detail["can_fork"] = is_finished and bar.position is not None and bar.kind != "attention"
     detail["can_retry"] = not is_cause and bar.outcome in ("failed", "cancelled") and ended_by(run, bar.position)

@@ -10,6 +10,7 @@ from typing import Any
 from markupsafe import Markup
 
 from osprotocol._lifecycle.eligibility import max_approvals_of
+from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text.status import ending, excluded_from, outstanding, receipt, starters_text
 from osprotocol._values.annex import notes_in
@@ -88,6 +89,13 @@ class Question:
         return self.request.status == "open" and not self.blocked
 
     @property
+    def skip_label(self) -> str:
+        """The text of the button that answers a rollback with ``skip``; empty for other requests."""
+        if not is_about_undo(self.request.kind, self.request.payload):
+            return ""
+        return "Skip the wait" if self.request.payload.get("problem") == "running" else "Skip this undo"
+
+    @property
     def folded(self) -> str:
         """The text that says how much of the prompt and payload is collapsed; empty if all is visible."""
         return folded_in(self.prompt, self.payload)
@@ -158,9 +166,8 @@ async def question_of(
     """
     with suppress(RunNotFoundError):
         run = run or (await here.engine.get(request.run_id)).read()
-    can_skip = request.kind == "attention" and isinstance(request.payload, dict) and "step" in request.payload
     is_editable = request.kind == "approval" and request.schema_ is not None
-    has_form = request.status == "open" and (request.kind == "input" or can_skip or is_editable)
+    has_form = request.status == "open" and (request.kind == "input" or _is_skipped_with_value(request) or is_editable)
     is_typed = entries is not None
     outcome, slot_or_reason = receipt(request, here.who.name), await voter_slot_or_denial(here, request)
     is_own = isinstance(slot_or_reason, str) or slot_or_reason.is_own(here.who.name)
@@ -185,6 +192,11 @@ async def question_of(
         if here.who.request is None
         else Obstacles(),
     )
+
+
+def _is_skipped_with_value(request: Request) -> bool:
+    is_about_step = request.kind == "attention" and isinstance(request.payload, dict) and "step" in request.payload
+    return is_about_step and not is_about_undo(request.kind, request.payload)
 
 
 async def answered_last(here: ScopedState, was: str | None) -> Question | None:
@@ -307,6 +319,8 @@ def _edited_payload(request: Request, entries: Entries) -> Any:
 
 
 def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
+    if decision == "skip" and is_about_undo(request.kind, request.payload):
+        return decision
     is_answer = decision == "respond" or (request.kind == "input" and not decision)
     if not is_answer and not (request.kind == "attention" and decision == "skip"):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))

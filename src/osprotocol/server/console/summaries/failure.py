@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from osprotocol._text.status import error_line
+from osprotocol.errors import _prices
 from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
@@ -25,12 +26,14 @@ class Failure:
         bar: the step or child run that failed the run; None if the workflow's own code raised.
         done: the number of completed steps, which a retry does not run again; 0 if it is unknown.
         line: where the exception was raised, if known.
+        saga_note: what a rollback means for a retry; empty without one.
     """
 
     error: str
     bar: Bar | None
     done: int
     line: CodeLine | None
+    saga_note: str = ""
 
 
 def cause_of(run: RunSnapshot, timeline: Timeline) -> Bar | None:
@@ -58,11 +61,21 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
     return Failure(
         error=error_line(error.type, without_run_suffix(error.message, run.id)),
         bar=bar,
-        done=0
-        if timeline.skipped
-        else sum(one.outcome == "completed" and one.kind == "step" and not one.is_superseded for one in timeline.bars),
+        done=0 if timeline.skipped else sum(map(_is_kept_step, timeline.bars)),
         line=raised_at(traceback) if isinstance(traceback, str) else None,
+        saga_note=_saga_note(timeline),
     )
+
+
+def _is_kept_step(bar: Bar) -> bool:
+    return bar.outcome == "completed" and bar.kind == "step" and bar.is_lasting
+
+
+def _saga_note(timeline: Timeline) -> str:
+    undos = [bar for bar in timeline.bars if bar.is_undo]
+    if any(bar.outcome == "skipped" for bar in undos):
+        return "An undo was skipped, so its saga cannot be retried."
+    return f"{_prices.RETRY_SAGA.capitalize()}." if undos else ""
 
 
 def _error_in(data: Any, default: ErrorInfo) -> ErrorInfo:

@@ -12,6 +12,7 @@ from osprotocol._text.status import (
     awaited,
     failed_try,
     is_pause,
+    is_rolling_back,
     missing_answers,
     next_try,
     own_pause,
@@ -54,9 +55,7 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         return Headline("")  # a failure has its own card, and the timeline shows the duration
     more = _waiting_sentences(run, requests, now)
     if run.cancelling:
-        waits = (run.stuck, *more) if run.stuck else more
-        by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
-        return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), waits or ("Its cleanup is running.",))
+        return _cancelling(run, more, now)
     pause = own_pause(run)
     if pause is not None:
         return _paused(pause, timeline, more, now)
@@ -72,6 +71,14 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
     if run.status is RunStatus.AWAITING:
         return Headline(more[0], more[1:]) if more else Headline("Waiting for a person")
     return Headline(_working(run, timeline, now), more)
+
+
+def _cancelling(run: RunSnapshot, more: tuple[str, ...], now: datetime) -> Headline:
+    waits = (run.stuck, *more) if run.stuck else more
+    if is_rolling_back(run) and run.retrying is not None:
+        waits += (f"Retrying, {next_try(run.retrying.next_at - now)}; {failed_try(run.retrying)}",)
+    by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
+    return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), waits or ("Its cleanup is running.",))
 
 
 def _pending(run: RunSnapshot, now: datetime) -> str:

@@ -6,7 +6,16 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._text.format import count
-from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_line, error_text, is_pause, split_stuck, with_reason
+from osprotocol._text.status import (
+    NEEDS_DEVELOPER,
+    awaited,
+    error_line,
+    error_text,
+    is_pause,
+    is_rolling_back,
+    split_stuck,
+    with_reason,
+)
 from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
@@ -39,6 +48,8 @@ def row_detail_of(run: RunSnapshot) -> RowDetail:
         return RowDetail(cause_in(error_text(run)))
     if run.error is not None:  # of its cleanup
         return RowDetail(run.error.message, is_bad=True)
+    if is_rolling_back(run):  # also after a cancel, it may retry or ask
+        return _detail_of_unfinished(run)
     if run.status.is_final or run.cancelling:
         return RowDetail(run.cancel_reason or "")
     return _detail_of_unfinished(run)

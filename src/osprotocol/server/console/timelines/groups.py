@@ -87,9 +87,9 @@ def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], 
     if view.only == "all":
         all_entries += bars
     else:
-        bars_by_name: dict[tuple[str, str, str], list[Bar]] = {}
+        bars_by_name: dict[tuple[str, str, str, bool], list[Bar]] = {}
         for bar in bars:
-            bars_by_name.setdefault((_branch_key(bar.position), bar.kind, bar.name), []).append(bar)
+            bars_by_name.setdefault((_branch_key(bar.position), bar.kind, bar.name, bar.is_undo), []).append(bar)
         for members in bars_by_name.values():
             all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, view)]
         all_entries.sort(key=_started_at)

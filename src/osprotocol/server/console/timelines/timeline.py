@@ -9,6 +9,9 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
+from osprotocol._lifecycle.positions import group_of, groups_around
+from osprotocol._lifecycle.saga_records import ROLLED_BACK, STARTED
+from osprotocol._lifecycle.undos import Undos
 from osprotocol._text.outlines import STATUS_BY_ACTIVITY, UNFINISHED, Outline
 from osprotocol.engine import EventHead
 from osprotocol.protocol.events import STEPS_OVER, Event
@@ -20,7 +23,7 @@ _FINAL = frozenset(("completed", "failed", "cancelled"))
 _UNFINISHED = ("in-progress", "awaiting", "pending")
 _STATE_BY_OUTCOME = {
     **dict.fromkeys(("completed", "approved", "answered"), "completed"),
-    **dict.fromkeys(("failed", "rejected", "expired"), "failed"),
+    **dict.fromkeys(("failed", "rejected", "expired", "skipped"), "failed"),
 }
 _CAPTION_CHARACTERS = 60
 
@@ -41,7 +44,7 @@ class Bar:
         kind: ``step``, ``sleep``, ``child``, ``approval``, ``input`` or ``attention``.
         position: the position in the journal; None for a request that was added to the run from outside.
         started_at: the start time; for a step that is retried before its outcome is known, that of its first failure.
-        outcome: ``completed``, ``failed``, or how a request closed; "" while it is unfinished.
+        outcome: ``completed``, ``failed``, ``skipped``, or how a request closed; "" while it is unfinished.
         attempt: the attempt of the run in which it started.
         failures: the failed tries of a step that is retried.
         tries: the number of tries so far.
@@ -55,6 +58,8 @@ class Bar:
         title: the step's title, if its function provides one.
         arguments: the arguments of a failed step.
         run: the run `run_id` as it is now; see `Timeline.with_runs`.
+        is_undo: whether it is a step or request of a saga's rollback, or stands for an undo that was skipped.
+        is_rolled_back: whether it is in the block of a saga whose undos have all finished.
     """
 
     key: str
@@ -77,6 +82,13 @@ class Bar:
     title: str | None = None
     arguments: dict[str, Any] | None = None
     run: Outline | None = None
+    is_undo: bool = False
+    is_rolled_back: bool = False
+
+    @property
+    def is_lasting(self) -> bool:
+        """Whether neither a later attempt nor a rollback has touched the operation."""
+        return not (self.is_superseded or self.is_undo or self.is_rolled_back)
 
     @property
     def is_request(self) -> bool:
@@ -170,12 +182,15 @@ class Timeline:
         self._reusable_bars: dict[str, Bar] = {}
         self._bar_by_request_id: dict[str, Bar] = {}
         self._rows: list[Bar] | None = None
+        self._undos = Undos()
+        self._bars_by_block: dict[str, list[Bar]] = {}
 
     def feed(self, events: Iterable[Event | EventHead]) -> None:
         """Apply events, skipping those that were already applied."""
         for event in events:
             if event.number > self.event:
                 self._apply(event)
+                self._follow_undos(event)
                 self.event = event.number
                 self._rows = None
 
@@ -258,6 +273,26 @@ class Timeline:
             ):
                 self._apply_operation(event, event.key, data)
 
+    def _follow_undos(self, event: Event | EventHead) -> None:
+        """Add a bar for each skipped undo, and mark the bars of a block that has rolled back."""
+        position = event.key or ""
+        data = event.data if isinstance(event.data, dict) else {}
+        for undo in self._undos.read(event.number, event.type, position, event.name or "", data):
+            bar = self._add_bar(undo.position, undo.position, "step", undo.name, undo.position, event.at)
+            bar.is_undo = True
+            bar.ended_at, bar.outcome = event.at, "skipped"
+        if event.type == STARTED:
+            self._bars_by_block[position] = []
+        elif event.type == ROLLED_BACK and not data.get("skipped"):
+            for bar in self._bars_by_block.pop(group_of(position), ()):
+                bar.is_rolled_back = not bar.is_undo
+
+    def _note_in_blocks(self, bar: Bar, position: str) -> None:
+        bar.is_undo = self._undos.is_undo(position)
+        for group in groups_around(position) if self._bars_by_block else ():
+            if group in self._bars_by_block:
+                self._bars_by_block[group].append(bar)
+
     def _begin_chapter(self, event: Event | EventHead) -> None:
         status, pause = self.statuses[-1].name if self.statuses else "in-progress", self.pause
         self.__dict__.update(vars(Timeline(self.event)))
@@ -308,6 +343,7 @@ class Timeline:
     ) -> Bar:
         bar = Bar(key, kind, name, position, started_at, self.attempt, is_inherited=not self.attempts)
         self.bars.append(bar)
+        self._note_in_blocks(bar, position or "")
         self._current_bars[current_key] = bar
         return bar
 

@@ -1,0 +1,53 @@
+"""Keeps the worker of a script or of `osp run` for the rollbacks of child runs that outlast its own run."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from functools import partial
+
+from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._engine.views.snapshots import snapshot_in
+from osprotocol._store.interface import Reader
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.snapshot import RunSnapshot
+
+_log = logging.getLogger("osprotocol")
+
+
+async def wait_for_child_rollbacks(engine: EmbeddedEngine, run_id: str) -> None:
+    """Wait for the descendants of an ended run that are inside a saga. Warn of those that cannot continue here."""
+    children = await engine.readers.read(partial(_descendants_in_sagas, run_id))
+    if children:
+        _log.warning("run %s has ended; waiting until its child runs have rolled back", run_id)
+    for key, child_id in children:
+        if not await _wait_for_end(engine, key):
+            _log.warning("the rollback of a child run needs a person or another worker; see: osp show %s", child_id)
+
+
+def _descendants_in_sagas(run_id: str, reader: Reader) -> list[tuple[int, str]]:
+    run = reader.find(run_id)
+    if run is None:  # it was deleted, so all its children had ended
+        return []
+    unfinished = [key for key, _, ended_at in reader.rows("family", (run.key,)) if ended_at is None]
+    return [(child.key, child.id) for child in map(reader.load, unfinished) if child and child.saga is not None]
+
+
+async def _wait_for_end(engine: EmbeddedEngine, key: int) -> bool:
+    """Return True when the run has ended, or False as soon as it does not continue by itself."""
+    changed = asyncio.Event()
+    unsubscribe = engine.router.subscribe(changed)
+    try:
+        while (run := await engine.readers.read(partial(_snapshot_if_unfinished, key))) is not None:
+            if run.status is RunStatus.AWAITING or run.stuck:
+                return False
+            await changed.wait()
+            changed.clear()
+        return True
+    finally:
+        unsubscribe()
+
+
+def _snapshot_if_unfinished(key: int, reader: Reader) -> RunSnapshot | None:
+    state = reader.load(key)
+    return None if state is None or state.is_final else snapshot_in(reader, state)
