@@ -23,6 +23,11 @@ ROLLING_BACK: Final = "saga.rolling-back"
 ROLLED_BACK: Final = "saga.rolled-back"
 """The last position of a rollback. ``skipped`` has the names of the undos that a person has skipped."""
 
+THREAD_ABANDONED: Final = "saga.thread-abandoned"
+"""The ``thread`` of a ``step`` continues in a ``worker``. The name is the position of the step or of its child run."""
+THREAD_ENDED: Final = "saga.thread-ended"
+"""That ``thread`` has ended."""
+
 Cause: TypeAlias = Literal["error", "stop", "cancel", "timeout", "cut-off"]
 """The block raised; its branch was stopped; the run was cancelled, has timed out, or is out of time for its cleanup."""
 HALTING_CAUSES: Final = ("timeout", "cut-off")

@@ -13,14 +13,17 @@ gates = {}
 outage = set()
 thread_may_end = threading.Event()
 thread_has_begun = threading.Event()
+thread_has_ended = threading.Event()
 
 
 @pytest.fixture(autouse=True)
 def forget():
-    for state in (done, keys, gates, outage, thread_may_end, thread_has_begun):
+    for state in (done, keys, gates, outage, thread_may_end, thread_has_begun, thread_has_ended):
         state.clear()
     yield
     thread_may_end.set()
+    if thread_has_begun.is_set():
+        thread_has_ended.wait()
 
 
 def gate(name):
@@ -62,6 +65,7 @@ def blocking(what: str) -> None:
     thread_has_begun.set()
     thread_may_end.wait()
     done.append(what)
+    thread_has_ended.set()
 
 
 def deploy(code, name="sagas.order", **options):

@@ -310,6 +310,16 @@ async def test_the_undos_wait_for_a_thread_whose_timeout_the_block_has_handled(c
     assert (await run.wait(), done) == ("cancelled", ["charge", "ship", "refund"])
 
 
+@pytest.mark.parametrize("options", [{}, {"timeout": 2}], ids=["step", "run"])
+@connected
+async def test_the_undos_wait_for_the_thread_of_a_child_that_has_timed_out(client, options):
+    child = deploy(lambda ctx: ctx.step(blocking, "ship"), "sagas.child", **options)
+    run = await with_blocked_thread(client, lambda ctx: ctx.run(child))
+    await client.clock.advance(6)
+    thread_may_end.set()
+    assert (await run.wait(), done) == ("failed", ["charge", "ship", "refund"])
+
+
 @connected
 async def test_a_thread_that_outlasts_the_wait_needs_a_person(client):
     run = await with_blocked_thread(client)

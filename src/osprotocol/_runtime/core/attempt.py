@@ -6,7 +6,6 @@ in the order in which the outcomes entered the journal. Live and replayed outcom
 
 from __future__ import annotations
 
-import asyncio
 import contextvars
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
@@ -26,7 +25,7 @@ from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.attention import stop_for, untried_codes
 from osprotocol._runtime.core.branches import Branch, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
-from osprotocol._runtime.core.claim import Claim, Owner, StepRef
+from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, abandoned, drive
 from osprotocol._runtime.core.gate import Gate
@@ -118,9 +117,6 @@ class Sagas(Protocol):
     def has_open_block(self) -> bool: ...
 
     def is_in_block(self, position: str) -> bool: ...
-
-    def add_thread(self, step: StepRef, ended: asyncio.Future[Any]) -> None:
-        """Note the abandoned thread of a step, which undos may have to wait for."""
 
     def advance(self) -> bool:
         """Do what is due after the replay, and return whether that resumes a branch or ends the attempt."""

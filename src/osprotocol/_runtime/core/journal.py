@@ -21,7 +21,7 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.stored.events import ANSWERS, NEAR_LIMIT, PATCH, TIMER_SHIFTS
+from osprotocol._runtime.stored.events import ANSWERS, NEAR_LIMIT, PATCH, THREADS, TIMER_SHIFTS
 from osprotocol._runtime.stored.markers import Marker
 from osprotocol._store.transaction import Change
 from osprotocol._values.json import encode
@@ -73,6 +73,8 @@ class Journal:
             self.last = event
             if event.type in TIMER_SHIFTS:
                 history.note_shift(event)
+            elif event.type in THREADS:
+                history.note_thread(event)
             elif event.type in ANSWERS and (handler := self._scheduler.answers.get(history.note_answer(event) or "")):
                 with suppress(Unwind):  # the run was stopped meanwhile
                     handler(changes)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import Context
 from typing import Any, Literal, Protocol
 
@@ -39,7 +40,7 @@ class Residence:
 
     verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
     progress: MapProgress | None = None
-    _pins: frozenset[object] = frozenset()
+    _pins = 0
     _upcoming: Upcoming | None = None
     _linger: asyncio.TimerHandle | None = None
 
@@ -89,7 +90,7 @@ class Residence:
         may_linger = owner.linger_s > 0 and state.children_paused_at is None  # parking stops the clock of a timeout
         if gate.holds & {"shutdown", "queue"}:
             self.park_now()
-        elif may_linger or self._pins or self._keeps_cleanup():
+        elif may_linger or self._keeps_cleanup():
             is_asking = self.scheduler.awaited_requests or state.open_requests or state.children_waiting
             if claim.phase is Phase.EXECUTING and (is_asking or state.pause_at is not None):
                 claim.move("yield")
@@ -101,18 +102,19 @@ class Residence:
         elif state.cancel != "cancelling" or not self.scheduler.pending_lookups:
             self.park()
 
-    def pin(self, reason: object) -> None:
-        """Keep the run from being parked for waiting, because this pass knows something that the next would not."""
-        self._pins |= {reason}
-
-    def unpin(self, reason: object) -> None:
-        """Remove a reason. The next `rest` decides anew."""
-        self._pins -= {reason}
-        if not self._claim.is_over:
-            self.activate()
+    @contextmanager
+    def pinned(self) -> Iterator[None]:
+        """Keep the run from being parked while a rollback waits with a timer that the journal does not have."""
+        self._pins += 1
+        try:
+            yield
+        finally:
+            self._pins -= 1
 
     def _keeps_cleanup(self) -> bool:
         """Return whether a cleanup has a timer. Parked, it would be claimed again at once, with a new deadline."""
+        if self._pins:
+            return True
         if self._claim.state.cancel != "cancelling":
             return False
         return self._gate.is_shielded is not None or self._outlook()[0] is not None
@@ -138,7 +140,7 @@ class Residence:
     def park(self) -> None:
         """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
         claim, scheduler = self._claim, self.scheduler
-        if self._pins or self._keeps_cleanup():
+        if self._keeps_cleanup():
             return
         self._stop_lingering()
         if claim.is_over or claim.phase is Phase.WARM or not self.is_idle or not self._cursor.is_over:

@@ -23,6 +23,7 @@ from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.operations.abandoned_threads import report_thread
 from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
@@ -315,10 +316,9 @@ class Try:
         is_unwanted = call.branch.is_withdrawn or self.is_cancelled or self.is_stopped  # or else it timed out
         if is_unwanted and not self._has_thread:
             withdraw_start(call)
+        report_thread(call, self._number, future)
         if attempt.claim.is_over:
             return
-        if attempt.sagas is not None:
-            attempt.sagas.add_thread((call.name, call.position), future)
         has_successor_in_code = is_unwanted and not (call.branch.rolls_back or attempt.gate.is_halted)
         if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
             attempt.cancellation.add_thread(call.position, call.name, future)

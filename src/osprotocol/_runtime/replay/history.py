@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from copy import copy
+from types import MappingProxyType
 
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.positions import behind, furthest, group_of, host_of, is_past
@@ -58,6 +59,7 @@ class History:
         input, chapter: the JSON with which the chapter began, and its number, from 1.
         answered: by position, the event that decided the newest request there, or recorded the end of the child run.
         held_children: the events which say that the cleanup of a child run needs attention.
+        abandoned_threads: by its id, the event of each thread that undos may have to wait for.
         mismatched_codes: the code versions that mismatched at the run's current point.
         interruption_event: the number of the newest event with which a cancel or the timeout reached this attempt.
         was_idle: the code had seen all outcomes when the run was parked, and there is no new one.
@@ -72,6 +74,7 @@ class History:
     input: str | None = None
     chapter = 1
     held_children: tuple[Event, ...] = ()
+    abandoned_threads: Mapping[str, Event] = MappingProxyType({})
     mismatched_codes: frozenset[str] = frozenset()
     interruption_event = 0
     was_idle = False
@@ -156,6 +159,14 @@ class History:
         elif position is not None:
             self.answered[position] = event
         return position
+
+    def note_thread(self, event: Event) -> None:
+        """Note that a step's thread was abandoned, or that it has ended."""
+        thread = decode(event.value)["thread"]
+        threads = {**self.abandoned_threads, thread: event}
+        if event.type == saga_records.THREAD_ENDED:
+            del threads[thread]
+        self.abandoned_threads = threads
 
     def note_shift(self, event: Event) -> None:
         """Note that a pause was requested, took effect, or ended, or that retry delays were skipped."""

@@ -28,6 +28,7 @@ from osprotocol._runtime.stored.events import (
     SAGA_FACTS,
     SAGA_OUTCOMES,
     SETTING_ASIDE,
+    THREADS,
     TIMER_SHIFTS,
     set_aside_by,
 )
@@ -341,6 +342,9 @@ class JournalReader:
     def _timers_shifted(self, event: Event) -> None:
         self._history.note_shift(event)
 
+    def _thread_noted(self, event: Event) -> None:
+        self._history.note_thread(event)
+
     def _patch_taken(self, event: Event) -> None:
         self._history.note_patch(event.position or "", event.name or "", event.value)
 
@@ -370,6 +374,7 @@ _READERS: dict[str, Callable[[JournalReader, Event], None]] = {
     **dict.fromkeys(ANSWERS, JournalReader._answered),
     ACCEPTED: JournalReader._accepted,
     **dict.fromkeys(TIMER_SHIFTS, JournalReader._timers_shifted),
+    **dict.fromkeys(THREADS, JournalReader._thread_noted),
     PATCH: JournalReader._patch_taken,
     PUBLISHED: JournalReader._published,
     ANSWERED: JournalReader._call_answered,

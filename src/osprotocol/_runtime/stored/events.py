@@ -27,6 +27,7 @@ NEAR_LIMIT = "run.near-limit"
 MISMATCHED = "run.mismatched"
 LATE = "attempt.late-result"
 TIMER_SHIFTS = frozenset(("run.paused", "run.pause-settled", "run.resumed", DELAY_SKIPPED))
+THREADS = frozenset((saga_records.THREAD_ABANDONED, saga_records.THREAD_ENDED))
 ANSWERS = frozenset(("request.closed", "child.ended", "child.held"))
 SETTING_ASIDE = frozenset(("run.retrying", "run.offered"))
 

@@ -144,7 +144,7 @@ class Rollback(BranchGroup):
         self.limit.stop()
         answer = await UndoRequest(self._attempt, self._branch, question).ask()
         if answer == "skip":
-            self._work.forget_threads(self._block)
+            self._work.ignore_threads(self._block)
         return answer
 
     # ------------------------------------------------- what they have to wait for
@@ -188,7 +188,6 @@ class Rollback(BranchGroup):
         following = attempt.history.recorded.get(after(self._branch.position))
         if following is not None:  # an earlier pass has waited
             return questions.about_unfinished(SAGA, self.position, "earlier work") if following.is_attention else None
-        await attempt.pass_boundary(self._branch, durable=False)
         work = await self._work.wait_for(self._branch, find)
         return None if work is None else questions.about_unfinished(work.name, work.position, work.description)
 

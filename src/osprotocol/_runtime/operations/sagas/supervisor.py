@@ -7,10 +7,8 @@ more, and all blocks roll back, the inner ones first.
 
 from __future__ import annotations
 
-import asyncio
 import itertools
 from contextlib import suppress
-from typing import Any
 
 from osprotocol._foundation.clock import Timer
 from osprotocol._lifecycle import commands as c
@@ -18,7 +16,6 @@ from osprotocol._lifecycle.positions import group_of, groups_around
 from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLING_BACK, SAGA, Cause
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.operations.sagas.block import Block
 from osprotocol._runtime.operations.sagas.rollback import Rollback
 from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
@@ -84,10 +81,8 @@ class Supervisor:
         return block
 
     def complete(self, block: Block) -> None:
-        """Note that a block has ended normally. The one around it takes over its undos and threads."""
-        if block.outer is None:
-            self._work.forget_threads(block)
-        else:
+        """Note that a block has ended normally. The one around it takes over its undos."""
+        if block.outer is not None:
             block.outer.undos += block.undos
         self._close(block)
 
@@ -112,11 +107,6 @@ class Supervisor:
             block.outer.inner.remove(block.position)
         self._store_phase()
         self._stop_cleanup_clock()
-
-    def add_thread(self, step: StepRef, ended: asyncio.Future[Any]) -> None:
-        _, position = step
-        if self.is_in_block(position):
-            self._work.add_thread(step, ended)
 
     def _store_phase(self) -> None:
         """Tell the store whether undos are owed or running. A replay passes through phases that are long over."""

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S
 from osprotocol._lifecycle.positions import groups_around
+from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
-from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.operations.sagas.block import Block
+from osprotocol._values.json import decode
 
 
 class Work(NamedTuple):
@@ -29,7 +29,7 @@ class UnfinishedWork:
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
-        self._threads: dict[asyncio.Future[Any], StepRef] = {}
+        self._ignored_threads: set[str] = set()
         self._child_by_key: dict[int, Work] = {}
         self._children_by_group: dict[str, list[Work]] = {}
         self._child_events = -1
@@ -37,35 +37,30 @@ class UnfinishedWork:
 
     # ------------------------------------------------------------------ finding
 
-    def add_thread(self, step: StepRef, ended: asyncio.Future[Any]) -> None:
-        """Note the abandoned thread of a step. Only this process can tell when it ends, so the run stays here."""
-        self._threads[ended] = step
-        self._attempt.residence.pin(ended)
-        ended.add_done_callback(self._on_thread_end)
-
-    def _on_thread_end(self, ended: asyncio.Future[Any]) -> None:
-        self._forget(ended)
-        self._attempt.scheduler.pump()
-
-    def forget_threads(self, block: Block) -> None:
-        """Stop waiting for the threads of a block and of its undos."""
-        for ended, (_, position) in list(self._threads.items()):
-            if position.startswith(f"{block.position}."):
-                self._forget(ended)
-
-    def _forget(self, ended: asyncio.Future[Any]) -> None:
-        if self._threads.pop(ended, None) is not None:
-            self._attempt.residence.unpin(ended)
+    def ignore_threads(self, block: Block) -> None:
+        """Stop waiting for the threads that a block and its undos have left so far."""
+        threads = self._attempt.history.abandoned_threads.items()
+        self._ignored_threads.update(thread for thread, event in threads if _is_at(event, f"{block.position}."))
 
     def steps_at(self, prefix: str) -> Iterator[Work]:
         """Yield the steps whose code still executes, and whose positions begin with a prefix."""
         attempt = self._attempt
-        steps = list(self._threads.values())
         if attempt.gate.is_halted:  # otherwise, the code has awaited them before it left its block
-            steps += (step.ref for step in attempt.worker.running.of(attempt.claim.key))
-        for name, position in steps:
-            if position.startswith(prefix):
-                yield Work(name, position, f"step {name!r}")
+            for step in attempt.worker.running.of(attempt.claim.key):
+                if step.position.startswith(prefix):
+                    yield Work(step.name, step.position, f"step {step.name!r}")
+        for thread, event in attempt.history.abandoned_threads.items():
+            if thread in self._ignored_threads or not _is_at(event, prefix):
+                continue
+            fields = decode(event.value)
+            if self._is_alive(fields["worker"]):
+                yield Work(fields["step"], event.name or "", f"the thread of step {fields['step']!r}")
+
+    def _is_alive(self, worker: int) -> bool:
+        attempt = self._attempt
+        if worker == attempt.worker.key:
+            return True
+        return any(row[0] == worker for row in attempt.journal.read(attempt.worker.store.here.rows, "living_workers"))
 
     def children_in(self, block: Block) -> list[Work]:
         """Return the unfinished child runs of a block."""
@@ -97,13 +92,13 @@ class UnfinishedWork:
 
     async def wait_for(self, branch: Branch, find: Callable[[], Work | None]) -> Work | None:
         """Wait until `find` finds nothing. Return what it still finds after the cleanup time."""
-        work = find()
-        while work is not None:
-            await self._wait_one_period(branch, lambda: find() is None, is_local=work.child is None)
+        is_overdue = False
+        while True:
+            await self._attempt.pass_boundary(branch, durable=True)  # a step that has just ended may have left a thread
             work = find()
-            if work is not None and not self._is_cleaning_up(work):
-                break
-        return work
+            if work is None or (is_overdue and not self._is_cleaning_up(work)):
+                return work
+            is_overdue = not await self._wait_one_period(branch, lambda: find() is None, is_step=work.child is None)
 
     def _is_cleaning_up(self, work: Work) -> bool:
         """Return whether it is a child run that gets on by itself, and may take longer than the default time."""
@@ -115,19 +110,20 @@ class UnfinishedWork:
             return True  # the news is on its way
         return not child.open_requests and (child.owner is not None or child.saga is not None)
 
-    async def _wait_one_period(self, branch: Branch, has_ended: Callable[[], bool], *, is_local: bool) -> None:
+    async def _wait_one_period(self, branch: Branch, has_ended: Callable[[], bool], *, is_step: bool) -> bool:
+        """Return whether the work has ended in that time."""
         attempt, wait = self._attempt, Wait()
         period_us = attempt.cancellation.clock.period_us
         until = attempt.worker.clock.now() + period_us
         attempt.agenda.add_timer(until, attempt.claim.state.paused_us, attempt.claim.seen + 1, branch, wait)
         with ExitStack() as afterward:
-            attempt.residence.pin(wait)  # the next pass would begin the period again
-            afterward.callback(attempt.residence.unpin, wait)
-            if is_local:  # a virtual clock stands still while the attempt is busy
+            afterward.enter_context(attempt.residence.pinned())  # the next pass would begin the period again
+            if is_step:  # a virtual clock stands still while the attempt is busy
                 afterward.callback(attempt.scheduler.expect(is_busy=True, for_outcome=False))
                 timer = attempt.worker.loop.call_later(period_us / US_PER_S, attempt.scheduler.resolve, wait)
                 afterward.callback(timer.cancel)
             await self.wait_until(branch, has_ended, wait)
+        return has_ended()
 
     async def wait_until(self, branch: Branch, condition: Callable[[], bool], wait: Wait) -> None:
         """Suspend a branch until a condition holds, or something else resolves its wait."""
@@ -144,3 +140,7 @@ class UnfinishedWork:
             self._attempt.residence.activate()
             self._attempt.scheduler.resolve(wait)
         return bool(ready)
+
+
+def _is_at(abandoned: Event, prefix: str) -> bool:
+    return (abandoned.name or "").startswith(prefix)
