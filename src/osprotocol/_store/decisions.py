@@ -22,15 +22,21 @@ KINDS: Final = ("approval", "input")
 
 
 def open_approval(
-    transaction: Transaction, key: int, command: c.OpenRequest, is_kept: Callable[[str], bool] = lambda _: False
+    transaction: Transaction,
+    key: int,
+    command: c.OpenRequest,
+    is_kept: Callable[[str], bool] = lambda _: False,
+    earlier_positions: Sequence[str] = (),
 ) -> Decision:
     """Open an approval. If it repeats a rejected one, it names the rejection, and its timeout does not approve.
 
     `is_kept` says by its id whether the run has replayed a rejection, and so does not repeat that request.
+    `earlier_positions` are those that it had before a retry began its saga again.
     """
+    positions = () if command.position is None else (command.position, *earlier_positions)
     for run in _earlier_tries(transaction, transaction.state(key)):
         for one in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run, LIKE_VETO))):
-            is_same = one.prompt == command.prompt or one.position == command.position is not None
+            is_same = one.prompt == command.prompt or one.position in positions
             if is_same and not is_kept(one.id) and _is_current(transaction, one):
                 return transaction.apply(key, command._replace(auto_approve=False, message=_veto_text(one)))
     return transaction.apply(key, command)

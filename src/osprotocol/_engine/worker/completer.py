@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._engine.runs import chapters, cleanups
+from osprotocol._engine.runs.failed_attempts import record_failure
 from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
@@ -24,8 +25,6 @@ from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._runtime.replay.retry_plan import plan_retry
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
@@ -33,9 +32,6 @@ from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Grouped, Operati
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import ApprovalRejectedError, OSProtocolError, RunTimedOutError, StoreError
 from osprotocol.protocol.retry import RetryLater
-
-_MOST_CAUSES = 100
-"""A run that failed for more independent causes than this needs more than one retry."""
 
 
 class Completer:
@@ -155,13 +151,6 @@ class Completer:
             causes: the positions of the operations whose failures led to this end.
         """
 
-        def end(transaction: Transaction) -> Any:
-            assert isinstance(command, c.Fail)
-            ending = _with_journal(transaction, attempt.claim.key, command, causes)
-            for position in ending.forgotten:
-                transaction.execute("return_messages", attempt.claim.key, position)
-            return transaction.apply(attempt.claim.key, ending)
-
         def end_and_report(transaction: Transaction) -> Grouped:
             return Grouped(cleanups.report_unfinished, transaction.apply(attempt.claim.key, command).state)
 
@@ -177,7 +166,7 @@ class Completer:
         if isinstance(command, c.Fail):
             if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
                 self._host.writer.expect_large()  # so that its journal is read off the event loop
-            attempt.out.transact(end, done)
+            attempt.out.transact(partial(record_failure, attempt.claim.key, command, causes), done)
         elif type(command) is c.EndCancelled and command.unfinished is not None:
             attempt.out.transact(end_and_report, done)
         else:
@@ -272,7 +261,16 @@ class Completer:
             self._logs.flush()
             for parts in filter(None, [step.parts for step in self._host.running.of(attempt.claim.key)]):
                 self._host.running.parts.discard(parts)
-            attempt.residence.leave(command._replace(is_timeout=True), passed)
+            _leave_after_timeout(attempt, command._replace(is_timeout=True), passed)
+
+
+def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
+    """Unload the code and fail the attempt. Its retry keeps everything, unless a saga has rolled back."""
+    if attempt.sagas is None and attempt.claim.state.format < SAGAS:
+        attempt.residence.leave(command, done)
+        return
+    attempt.residence.leave(None)
+    attempt.out.transact(partial(record_failure, attempt.claim.key, command, ()), done)
 
 
 def _rolls_back_first(attempt: Attempt) -> bool:
@@ -312,16 +310,3 @@ def _info_of(error: Exception, after_ms: int | None) -> dict[str, Any]:
     if after_ms is not None:
         details[RETRY_AFTER] = after_ms
     return {**error_info(error), "details": details} if details else error_info(error)
-
-
-def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
-    """Add to a failure what needs the journal: what an automatic retry keeps, or the causes for a manual one."""
-    if command.retry:
-        plan = plan_retry(read_journal(transaction.journal(key)), causes, is_automatic=True)
-        return command._replace(forgotten=plan.forgotten, offered=plan.offered)
-    if len(causes) < 2:
-        return command
-    follows = plan_retry(read_journal(transaction.journal(key)), causes[:1]).forgotten
-    info = decode(command.error)
-    info["details"]["others"] = [cause for cause in causes if cause not in follows][:_MOST_CAUSES]
-    return command._replace(error=encode(info))

@@ -242,7 +242,7 @@ class Matcher:
             recorded = next(reversed(self._history.undone.at(call.position)), None)
         if recorded is not None:
             return _key_of(recorded, root), None
-        if call.position not in self._history.displaced:
+        if not self._history.has_spent_key(call.position):
             return None, None
         text = f"{call.name} {call.arguments.digest}{call.identify().stable}"
         return f"{root}:{call.position}~{digest_of(text.encode())[:8]}", None

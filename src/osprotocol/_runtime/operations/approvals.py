@@ -102,7 +102,8 @@ class _ApprovalCall(RequestCall):
             self.attempt.worker.writer.expect_large()
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept)
+        earlier = self.attempt.history.markers.earlier_positions(self.position)
+        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept, earlier)
 
     def _is_kept(self, request_id: str) -> bool:
         rejections = (one.begun for one in list(self.attempt.history.recorded.values()) if one.is_denied)

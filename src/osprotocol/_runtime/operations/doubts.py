@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeAlias
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
@@ -13,8 +13,12 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.outcome_requests import AcceptedRecord, OutcomeRequest
+from osprotocol._runtime.replay.undone_calls import UndoneCalls
+from osprotocol._runtime.stored.markers import RepeatedCall
 from osprotocol._values.serialization.codec import Codec
 
+Request: TypeAlias = tuple[str, dict[str, Any]]
+"""The prompt and the payload of an attention request."""
 _ROUNDS = 25
 """A branch or a task gets from one reused outcome to the next within so many iterations of the event loop."""
 
@@ -61,6 +65,36 @@ async def _let_others_claim(attempt: Attempt, branch: Branch) -> None:
         await attempt.scheduler.wait_on(branch, wait, is_busy=True)
 
 
+class _UndoneCallsByName(dict[tuple[str, str, bool], UndoneCalls]):
+    """Those that this pass has looked up."""
+
+
+async def request_after_rollback(attempt: Attempt, branch: Branch, call: OperationCall) -> Request | None:
+    """Return what to ask if a call may repeat an at-most-once step of a saga that has rolled back."""
+    markers, position = attempt.history.markers, branch.position
+    is_at_most_once = call.step is not None and call.step.options.at_most_once
+    if not markers.discarded:
+        return None
+    known = attempt.local(_UndoneCallsByName)
+    key = call.kind, call.name, is_at_most_once
+    if key not in known:
+        known[key] = UndoneCalls(markers, call.kind, call.name, is_at_most_once=is_at_most_once)
+    found = known[key].take(position, call.spelled_digests())
+    if found is None:
+        return None
+    await attempt.pass_boundary(branch, durable=False)
+    for earlier in found.settles:
+        attempt.journal.mark(position, RepeatedCall(earlier))
+    rule = "runs at most once" if is_at_most_once else "may have a step that runs at most once"
+    prompt = (
+        f"At position {position}, {call.description} {rule}, but an earlier attempt has called it at position "
+        f"{found.earlier}, in a saga that has rolled back. It was not executed again. "
+        "Check whether its effect was undone. "
+        """Answer 'retry' to execute it, or {"action": "skip", "value": ...} to give its result instead."""
+    )
+    return prompt, {"reason": "uncertain", "step": call.name, "key": position, "earlier": found.earlier}
+
+
 async def ask_before_start(
     attempt: Attempt, branch: Branch, call: OperationCall, result: Codec[Any], outcome_of: Callable[[str], str]
 ) -> c.Entry | None:
@@ -72,11 +106,14 @@ async def ask_before_start(
     known = attempt.history.recorded.get(position)
     is_asked = known is not None and known.is_attention
     doubt = await find_doubt(attempt, branch, call) if attempt.history.reusable or attempt.matcher.lent else None
-    if doubt is None and not is_asked:
+    request = await request_after_rollback(attempt, branch, call)
+    if doubt is not None:
+        request = uncertain_call_request(doubt, position, call.name)
+    if request is None and not is_asked:
         return None
     await attempt.pass_boundary(branch, durable=False)
     attempt.out.require_format(STABLE_REPLAY)
-    prompt, payload = (call.description, {}) if doubt is None else uncertain_call_request(doubt, position, call.name)
+    prompt, payload = request or (call.description, {})
     choice = await OutcomeRequest(attempt, branch, position, prompt, payload, result).ask(is_opened=is_asked)
     if choice is None:
         return None

@@ -9,7 +9,7 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.parts import StepParts
-from osprotocol._runtime.operations.doubts import find_doubt
+from osprotocol._runtime.operations.doubts import Request, find_doubt, request_after_rollback
 from osprotocol._runtime.operations.matching import record_reused
 from osprotocol._runtime.operations.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
 from osprotocol._runtime.operations.step_call import StepCall
@@ -39,10 +39,13 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
     match earlier:
         case None:
             call.label(None)
+            if call.attempt.history.markers.discarded and call.definition.options.at_most_once:
+                return await _ask_if_undone(call)
             return _NO_WORK
         case Match() as uncertain:
             call.label(None)
-            return EarlierWork(await _ask_if_same_call(call, uncertain))
+            request = uncertain_call_request(uncertain, call.position, call.name)
+            return EarlierWork(await _ask_if_same_call(call, request))
         case Recorded(completed=None) as unfinished:
             call.label(unfinished)
             return EarlierWork(await _resume(call, unfinished), unfinished.retries)
@@ -109,12 +112,17 @@ async def _ask_what_happened(call: StepCall, begun: Event) -> Event | c.Entry | 
     return await _record_choice(call, choice)
 
 
-async def _ask_if_same_call(call: StepCall, uncertain: Match) -> Event | c.Entry | None:
+async def _ask_if_undone(call: StepCall) -> EarlierWork:
+    """Ask about a step that must not run twice, if a saga that has rolled back may have executed it."""
+    request = await request_after_rollback(call.attempt, call.branch, call)
+    return _NO_WORK if request is None else EarlierWork(await _ask_if_same_call(call, request))
+
+
+async def _ask_if_same_call(call: StepCall, request: Request) -> Event | c.Entry | None:
     """Ask about a step that may repeat a call of an earlier attempt."""
     await call.attempt.pass_boundary(call.branch, durable=False)
     call.attempt.journal.record(start_entry(call))
-    prompt, payload = uncertain_call_request(uncertain, call.position, call.name)
-    choice = await _request(call, prompt, payload).ask(is_opened=False)
+    choice = await _request(call, *request).ask(is_opened=False)
     return await _record_choice(call, choice)
 
 

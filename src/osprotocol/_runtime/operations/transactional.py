@@ -18,24 +18,23 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.receipts.table import Receipt
+from osprotocol._runtime.stored.events import RECEIPT_MARK
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError, SecondLibraryError
 from osprotocol.workflow import StepDefinition
-
-_RANDOM_PART = "#"
 
 
 def has_receipt_key(call: StepCall) -> bool:
     """Return whether an earlier try of this call was transactional. A fork has another root, and so writes again."""
     key = call.key or ""
-    return key.startswith(f"{call.attempt.claim.state.root_of_steps}:") and _RANDOM_PART in key
+    return key.startswith(f"{call.attempt.claim.state.root_of_steps}:") and RECEIPT_MARK in key
 
 
 def add_receipt(call: StepCall) -> None:
     """Give the call the key of its receipt, and a function that runs in the transaction."""
     key, definition, source = call.key, call.definition, call.definition.options.transaction
     if key is None or not has_receipt_key(call):
-        key = f"{call.attempt.claim.state.root_of_steps}:{call.position}{_RANDOM_PART}{random_uuid()[-12:]}"
+        key = f"{call.attempt.claim.state.root_of_steps}:{call.position}{RECEIPT_MARK}{random_uuid()[-12:]}"
     assert source is not None
     receipt = Receipt(key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
     if isinstance(source, str):

@@ -41,14 +41,14 @@ def plan_retry(history: History, causes: Sequence[str], *, is_automatic: bool = 
     if repeats is None:
         return RetryPlan()
     stopped = filter(sagas.was_stopped, causes)
-    repeatable = _without([*repeats, *stopped], sagas.settled(failures))
+    repeatable = _without([*repeats, *stopped, *sagas.interrupted()], sagas.settled(failures))
     return _plan(sagas, repeatable, failures, is_automatic=is_automatic)
 
 
 def plan_after_interruption(history: History, *, is_automatic: bool = False) -> RetryPlan:
     """Plan the retry of an attempt that a cancel or its timeout has ended. Only the sagas that this undid repeat."""
     sagas = SagaOutline(history)
-    interrupted = sagas.interrupted()
+    interrupted = [*sagas.interrupted(), *sagas.overtaken()]
     if not interrupted:
         return RetryPlan()
     return _plan(sagas, interrupted, (), is_automatic=is_automatic)

@@ -104,13 +104,13 @@ class SagaOutline:
         }
 
     def interrupted(self) -> list[str]:
-        """Return the blocks whose rollback a cancel or the run's timeout has caused or overtaken."""
+        """Return the blocks whose rollback a cancel or the run's timeout has caused. No replay would get there."""
+        return [position for position, block in self.undone.items() if block.cause in _INTERRUPTIONS]
+
+    def overtaken(self) -> list[str]:
+        """Return the blocks whose rollback has ended after a cancel or the run's timeout."""
         since = self._whole.interruption_event
-        return [
-            position
-            for position, block in self.undone.items()
-            if block.cause in _INTERRUPTIONS or 0 < since < self.history.recorded[position].last.number
-        ]
+        return [position for position in self.undone if 0 < since < self.history.recorded[position].last.number]
 
     # ------------------------------------------------- the branches beside that
 
