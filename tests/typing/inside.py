@@ -9,7 +9,7 @@ from uuid import UUID
 
 from pydantic import Field, TypeAdapter
 
-from osprotocol import Approval, Context, Retry, Step, Timeout, current_step, workflow
+from osprotocol import Approval, Context, Retry, Saga, Step, Timeout, current_step, workflow
 from tests.typing.definitions import Order, Receipt, load, plain, plain_sync, price, publish, sell, tick
 
 
@@ -112,3 +112,13 @@ async def refused(ctx: Context) -> None:
 @workflow  # type: ignore[arg-type]
 def not_async(ctx: Context, topic: str) -> str:
     return topic
+
+
+async def sagas(ctx: Context) -> Order:
+    async with ctx.saga() as saga:
+        assert_type(saga, Saga)
+        saga.undo(load, 3, fresh=True)
+        saga.undo(plain_sync, "x")
+        saga.undo(load, "three")  # type: ignore[arg-type]
+        saga.undo(load)  # type: ignore[call-arg]
+        return await ctx.step(load, 3)  # the block swallows no error, so no return is missing
