@@ -9,7 +9,20 @@ import pytest
 from osprotocol import Timeout, testing
 from osprotocol.errors import StepFailedError
 from tests.runtime.connected import connected
-from tests.runtime.sagas.effects import done, fail, forget, gate, held, later, note, order, question, start, wait
+from tests.runtime.sagas.effects import (
+    deploy,
+    done,
+    fail,
+    forget,
+    gate,
+    held,
+    later,
+    note,
+    order,
+    question,
+    start,
+    wait,
+)
 
 __all__ = ["forget"]
 
@@ -216,6 +229,7 @@ MISUSES = {
     "hosted": (lambda ctx: ctx.host(order(wait)(ctx)), "has no fixed order in code that ctx.host runs"),
     "chapter": (lambda ctx: ctx.continue_with(), "call it after the block"),
     "arguments": (order(wait, (note,)), "the arguments do not fit note"),
+    "workflow": (order(wait, (deploy(wait, "sagas.undo"),)), "an undo is a step"),
     "called": (order(wait, (None,)), "is not a function"),
 }
 

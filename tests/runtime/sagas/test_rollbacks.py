@@ -321,6 +321,15 @@ async def test_the_undos_wait_for_the_thread_of_a_child_that_has_timed_out(clien
 
 
 @connected
+async def test_an_undo_is_not_repeated_beside_its_own_thread(client):
+    run = await with_blocked_thread(client, order(fail, (blocking, "recall")))
+    await client.clock.advance(5)
+    await run.respond("retry")
+    await client.clock.advance(10)
+    assert (await question(client, run)).payload["problem"] == "running"
+
+
+@connected
 async def test_a_thread_that_outlasts_the_wait_needs_a_person(client):
     run = await with_blocked_thread(client)
     await client.clock.advance(15)

@@ -120,7 +120,11 @@ class Rollback(BranchGroup):
                 self._skip(undo)
                 return
             key = failure.get(KEY, key)
-        # A try that has timed out could otherwise overtake the next undo, or undo the work of a retry.
+            await self._await_own_threads()
+        await self._await_own_threads()
+
+    async def _await_own_threads(self) -> None:
+        """A try that was cut off must not run beside the next undo, or undo the work of a retry."""
         await self._await_end_of(lambda: next(self._work.steps_at(self._block.rollback), None))
 
     async def _execute(self, undo: Undo, key: str) -> dict[str, Any] | None:

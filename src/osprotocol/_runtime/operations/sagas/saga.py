@@ -33,7 +33,7 @@ from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
 from osprotocol._saga import Saga
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import InvalidOptionError
-from osprotocol.workflow import StepDefinition, step_definition
+from osprotocol.workflow import StepDefinition, Workflow, step_definition
 
 _ENDING = frozenset(("cancel", "timeout", "halt"))
 """Under these holds, a block neither begins nor completes."""
@@ -104,6 +104,8 @@ class EmbeddedSaga(Saga):
             raise _misuse(call, "is outside the block of its saga; call it inside 'async with ctx.saga() as saga:'")
         if isinstance(fn, partial):
             fn, args, kwargs = unpacked(fn, args, kwargs)
+        if isinstance(fn, Workflow):
+            raise _misuse(call, f"{fn.name} is a workflow or task; an undo is a step, so pass a function or a @step")
         definition = step_definition(fn)
         _check_callable(call, definition, args, kwargs)
         arguments = Arguments(args, kwargs)
