@@ -93,8 +93,9 @@ def test_a_collected_rollback_is_discarded():
     assert kept([*undone("1.1.1"), *done("1.2.1")]) == positions(done("1.2.1"))
 
 
-def test_a_handled_rollback_beside_the_failure_is_kept_with_what_led_to_it():
-    beside = [completed("1.2.1"), completed("1.2.2"), *undone("1.2.3")]
+@pytest.mark.parametrize("saga", [undone, done])
+def test_a_saga_beside_the_failure_is_kept_with_what_led_to_it(saga):
+    beside = [completed("1.2.1"), completed("1.2.2"), *saga("1.2.3")]
     assert kept([failed("1.1.1"), *beside, completed("1.2.4")], "1.1.1") == positions(beside)
 
 

@@ -156,7 +156,8 @@ class SagaOutline:
             if is_progress and position not in leaving and block_of(position, blocks_of_cleanup) is None:
                 ends.append(after(group_by_block.get(position) or position))
         reached = furthest(ends)
-        return {position for position in recorded if is_past(reached, after(position))}
+        enclosing = {group for end in ends for group in groups_around(end)}
+        return {position for position in recorded if position in enclosing or is_past(reached, after(position))}
 
 
 def _first_by_group(recorded: Mapping[str, Recorded], positions: Iterable[str]) -> dict[str, int]:
