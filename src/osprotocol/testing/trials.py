@@ -15,6 +15,7 @@ from osprotocol._client.current import Target
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._foundation.clock import US_PER_S, monotonic_s
 from osprotocol._foundation.ids import Ids
+from osprotocol._lifecycle.holds import is_undo_request
 from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
 from osprotocol._runtime.hosting.hosted import IdleChecks
@@ -326,7 +327,8 @@ class Trial:
         """Answer one request, or send one message; whether there was one to."""
         requests = self._open_requests()
         for spot, request in requests:
-            if request.kind == "attention" and request.position is not None:
+            is_about_step = request.kind == "attention" and request.position is not None
+            if is_about_step and not is_undo_request(request):  # no crash causes those, so the script decides
                 await self._tell_what_happened(spot, request)
                 return True
         return await self.script.act(self.client, self._clock.now(), [request for _, request in requests])

@@ -162,6 +162,12 @@ class Watched(Placed):
             self._notes.endings.append(Ending(self.claim.workflow, self.claim.state, outcome_of(error, result)))
         super().has_ended(error, result)
 
+    def _place_of(self, step: RunningStep) -> str:
+        """Return the line that calls a step. For an undo it is that of `Saga.undo`, whose position is in its key."""
+        origin = step.idempotency_key.rpartition(":")[2]
+        is_undo = Spot(self.run, step.position) not in self.places and Spot(self.run, origin) in self.places
+        return self.place_at(origin if is_undo else step.position)
+
     def _intercept(self, definition: StepDefinition) -> StepDefinition:
         stand_in = _stand_in_for(definition.function, self._notes.stand_ins)
         if stand_in is not None:
@@ -222,7 +228,7 @@ class _Try:
         spot = Spot(attempt.run, step.position)
         self._definition = definition
         self._note_failure = functools.partial(notes.failed.add, spot)
-        self._call = StepCall(step.name, attempt.place_at(step.position), leaves_of(_named(definition, args, kwargs)))
+        self._call = StepCall(step.name, attempt._place_of(step), leaves_of(_named(definition, args, kwargs)))
         notes.calls[spot] = self._call
         before = notes.unrecorded.pop(spot, None)
         self.known = None
