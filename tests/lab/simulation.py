@@ -34,7 +34,8 @@ def _story_of(number: int) -> Story | Crossing:
     block, place = divmod(number, _BLOCK)
     if place < _STORIES:
         return Story(f"simulation {block * _STORIES + place}")
-    return Crossing(block * _CROSSINGS + place - _STORIES)
+    crossing = block * _CROSSINGS + place - _STORIES
+    return Crossing(f"crossing {crossing}", features_of(crossing))
 
 
 def case(number: int, tally: Tally) -> None:
@@ -45,6 +46,17 @@ def case(number: int, tally: Tally) -> None:
 def trace(number: int, tally: Tally) -> int:
     """One schedule; gives a number that stands for everything that was committed in it, in order."""
     story = _story_of(number)
+    try:
+        play(story, tally)
+    finally:
+        if isinstance(story, Crossing):
+            tally.count("crossings")
+            _coverage.add(story.ledger.meetings)
+    return story.world.trace
+
+
+def play(story: Story | Crossing, tally: Tally) -> None:
+    """Tell a story, check it, and count what it reached."""
     gc.disable()  # when an object goes is not to depend on what else this process did
     try:
         story.tell()
@@ -56,12 +68,8 @@ def trace(number: int, tally: Tally) -> int:
         tally.count("commits", world.commits)
         tally.count("deaths", world.deaths)
         tally.marks.update(world.reached)
-        if isinstance(story, Crossing):
-            tally.count("crossings")
-            _coverage.add(story.ledger.meetings)
         story.end()
         gc.enable()
-    return world.trace
 
 
 def _cover_pairs(tally: Tally) -> None:

@@ -230,6 +230,32 @@ async def cancel_during_cleanup(burst):
     await burst.finish(runs, "cancelled")
 
 
+@scenario("ctx.saga", **{how: (how,) for how in ("failure", "cancel", "force", "timeout")})
+async def rollback(burst, how):
+    async def order(ctx: Context, number: int) -> None:
+        async with ctx.saga() as saga:
+            saga.undo(refund, number)
+            await ctx.step(echo, number)
+            await ctx.sleep(1 if how == "failure" else 1_000)
+            await ctx.step(act, number, True)
+
+    async def refund(number: int) -> None:
+        if number not in refused:
+            refused.add(number)
+            raise ConnectionError("no answer")
+
+    refused = set()
+    flow = define(order, timeout=50 if how == "timeout" else None)
+    await burst.open()
+    runs = await burst.start(flow)
+    if how in ("cancel", "force"):
+        await burst.each(lambda run: run.cancel(graceful=how == "cancel"), runs)
+    await burst.finish(runs)
+    if how != "force":
+        assert len(refused) == burst.size
+        await burst.each(lambda run: run.retry(), runs)
+
+
 _PROGRAMS = {kind: [draw_work(DrawAll(0), kind)] for kind in KINDS}
 _PROGRAMS["step"] += [one for kind in _IMMEDIATE for one in _PROGRAMS.pop(kind)]
 _PROGRAMS["map"].append(draw_work(DrawAll(0), "map", finishes=True))

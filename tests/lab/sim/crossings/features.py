@@ -5,7 +5,7 @@
 | option of a workflow or task | `options.py` | a worker picks the run up |
 | option of a start | `options.py` | the start has created the run |
 | option of a step, `current_step` | `options.py`, `release.py` | a try of the step begins |
-| operation of `ctx`, and its options | `operations.py` | the run's code calls it |
+| operation of `ctx`, and its options | `operations.py`, `blocks.py` | the run's code calls it |
 | action | `actions.py`, `office.py` | the engine has accepted it for the run |
 | event | `story.py` | it strikes the run's worker or database before the run's end |
 """
@@ -15,6 +15,7 @@ from __future__ import annotations
 import random
 
 from tests.lab.sim.crossings.actions import ACTIONS
+from tests.lab.sim.crossings.blocks import SAGA
 from tests.lab.sim.crossings.operations import FINALLY, KINDS
 from tests.lab.sim.crossings.options import OPTIONS
 from tests.lab.sim.crossings.release import BUSY_LOOP, HOOKS, IN_STEPS, WATCHFUL
@@ -50,7 +51,7 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     FINALLY: (),
 }
 """Each feature, with those of which it needs one in order to happen."""
-FEATURES = tuple(_NEEDS)
+FEATURES = (*_NEEDS, SAGA)
 """Every pair of them can meet: options that exclude each other do so only within one step or operation."""
 
 _REAL = "virtual time cannot hold it; tests/processes/test_pairs.py has it"
@@ -86,10 +87,20 @@ _THEMES = (
 def features_of(number: int) -> frozenset[str]:
     """Return the features that a world may use. They follow from its number alone, whatever the product does."""
     chance = random.Random(f"features {number}")
-    drawn = [one for one in FEATURES if one in _ALWAYS or chance.random() < _SHARES[number % len(_SHARES)]]
+    share = _SHARES[number % len(_SHARES)]
+    drawn = [feature for feature in _NEEDS if feature in _ALWAYS or chance.random() < share]
     if number % len(_SHARES) == 0:
         drawn += _THEMES[number // len(_SHARES) % len(_THEMES)]
+    features = with_needs(drawn, chance)
+    has_sagas = chance.random() < share / 2  # they also have worlds of their own, in `rollbacks.py`
+    return features | {SAGA} if has_sagas else features
+
+
+def with_needs(features: list[str], chance: random.Random) -> frozenset[str]:
+    """Return these features, and those that they need in order to happen."""
+    drawn = list(features)
     for feature in drawn:
-        if _NEEDS[feature] and not any(one in drawn for one in _NEEDS[feature]):
-            drawn.append(chance.choice(_NEEDS[feature]))
+        needs = _NEEDS.get(feature)
+        if needs and not any(needed in drawn for needed in needs):
+            drawn.append(chance.choice(needs))
     return frozenset(drawn)

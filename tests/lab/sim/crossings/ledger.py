@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import copy
 import json
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from osprotocol._store.interface import CommitBatch
 from tests.crash.checks import problems_in
-from tests.lab.sim.crossings import rules
+from tests.lab.sim.crossings import rules, undos
 from tests.lab.sim.crossings.pairs import Meetings
 from tests.lab.sim.crossings.runs import Books, Run, follow
 from tests.lab.sim.node import Node
@@ -52,6 +52,7 @@ class Ledger(Watcher):
         self.note = self.meetings.note
         self.definitions: dict[str, tuple[dict[str, Any], list[str]]] = {}
         self.tries: Counter[str] = Counter()
+        self.effects_by_run: dict[Run, list[undos.Effect]] = defaultdict(list)
         self.has_failed_commits = False
         self.forced: set[str] = set()
         self.in_time: set[tuple[str, str | None]] = set()
@@ -79,21 +80,26 @@ class Ledger(Watcher):
         for problem in filter(None, problems):
             self.world.wrong(problem)
 
-    def begins(self, run_id: str, position: str, label: str, key: str, *, once: bool) -> None:
+    def begins(self, run_id: str, position: str, work: dict[str, Any], key: str, *, once: bool) -> undos.Effect:
         """An effect begins, in the process whose turn it is."""
         node, run = self.world.turning, self.books.runs[run_id]
         assert node is not None
+        label = work["label"]
+        effect = undos.Effect(run, node, position, label, key)
         if label.startswith("pay "):
             self.books.payments[label].add(key)
             self.report(rules.unapproved_payment(self, run, label))
         if not node.was_evicted:  # it may not know yet that it has lost its runs
             self.report(rules.begun_while_held(self, node, run, label), rules.repeated(run, label, once=once))
             self.report(rules.repeated_by_retry(self, run, label) if once else None)
+            self.report(*undos.wrong_effect(self, effect, work), undos.unasked_repetition(effect) if once else None)
         self.report(rules.repeated_after_restore(self, run, label))
         run.begun[label] += 1
         run.in_doubt.add(label)
         run.positions.add(position)
         self._since_backup.add((run.family, label))
+        undos.enter_effect(self, effect)
+        return effect
 
     def committed(self, node: Node, group: CommitBatch) -> None:
         placed, cancelled = [], []
@@ -102,6 +108,7 @@ class Ledger(Watcher):
             if change.events and change.events[0].type == "run.started":
                 self.forget(key)  # it may be that of a deleted run
                 self.meetings.add(self.books.add(state, self.definitions[state.workflow][0].get("queue", "default")))
+                self.report(undos.wrong_successor(self.books.runs[state.id]))
             run = self.books.runs[state.id]
             if state.line != run.line:
                 self.meetings.share("limit", state.line, run)
@@ -122,10 +129,12 @@ class Ledger(Watcher):
                 elif event.type == "run.placed":
                     placed.append(run)
                 elif event.type == "request.opened" and asked is not None and asked.kind == "attention":
-                    sql = "SELECT payload ->> 'reason' FROM requests WHERE id = ?"
-                    ((asked.reason,),) = self.world.rows(sql, asked.id)
+                    ((payload,),) = self.world.rows("SELECT payload FROM requests WHERE id = ?", asked.id)
+                    asked.payload = json.loads(payload)
+                    asked.reason = asked.payload["reason"]
                     self.world.mark(f"attention: {asked.reason}")
-                self.report(rules.wrong_event(self, run, event, data, asked))
+                self.report(rules.wrong_event(self, run, event, data, asked), undos.wrong_event(self, run, event))
+                undos.enter_event(self, run, event, data, asked)
         self.report(*(rules.wrong_slot(self, run) for run in placed))
         for run in cancelled:
             if run.parent is not None and not (run.parent.is_final or run.parent.is_cancelling):

@@ -125,6 +125,8 @@ class Office:
         answer: Any = 1_000
         if asked.kind == "attention":
             answer = "accept" if asked.reason in ("mismatch", "uncertain") and "accept" in asked.prompt else "retry"
+        if asked.reason == "undo" and self.chance.random() < 0.25:
+            answer = "skip"
         await execution.respond(answer, request_id=asked.id, by=by)
         return "run.respond"
 

@@ -6,13 +6,15 @@ import asyncio
 import sys
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass, field
 from typing import Any
 
-from osprotocol import ApprovalConfig, Context, Workflow
+from osprotocol import ApprovalConfig, Context, Saga, Workflow
 from osprotocol.errors import ChildFailedError, InputExpiredError
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
 from tests.lab.sim.crossings.rules import TASKS
+from tests.lab.sim.crossings.runs import Sagas
 
 Work = dict[str, Any]
 """One operation as JSON: its `kind`, a unique `label`, its `options`, the `features` that it uses, and more."""
@@ -87,6 +89,15 @@ def draw_work(draw: Draw, kind: str, depth: int = 0, *, finishes: bool = False) 
     return work
 
 
+@dataclass
+class _Block:
+    """A saga as plain Python sees it: the labels of its undos, and of the steps whose results its code has got."""
+
+    saga: Saga
+    undos: set[str] = field(default_factory=set)
+    results: set[str] = field(default_factory=set)
+
+
 class Chapter:
     """Executes a program as one chapter of a run.
 
@@ -106,12 +117,14 @@ class Chapter:
         self._ctx, self._ledger, self._steps, self._workflows = ctx, ledger, steps, workflows
         self._items, self._number = list(items or ()), number
         self._rest: list[Work] = []
+        self._blocks: dict[str, _Block] = {}
 
     async def run(self, program: list[Work], release: int) -> None:
         """Greet in the words of a release, charge, execute the program, and refund if it is cancelled."""
         await self._effect("greet", release=release)
+        is_free = bool(program and program[0].get("is_free"))  # a run that has refunded cannot be retried
         try:
-            if program and not self._number:
+            if program and not self._number and not is_free:
                 await self._effect("charge")
             for number, work in enumerate(program, 1):
                 self._rest = program[number:]
@@ -119,7 +132,8 @@ class Chapter:
         except asyncio.CancelledError:
             # Its error must not stand in for that of an unfinished `finally` block.
             may_fail = "unlock_ms" not in str(program)
-            await self._clean_up("refund", ms=30, failures=int(may_fail))
+            if not is_free:
+                await self._clean_up("refund", ms=30, failures=int(may_fail))
             raise
         except Exception:
             self._leave()
@@ -143,6 +157,8 @@ class Chapter:
         await self._effect(label, **more)
 
     async def _do(self, work: Work) -> None:
+        if "undo" in work:
+            self._register(work["undo"])
         await (self._operate_and_unlock(work) if "unlock_ms" in work else self._operate(work))
 
     async def _operate_and_unlock(self, work: Work) -> None:
@@ -161,7 +177,53 @@ class Chapter:
                 await getattr(self, f"_{work['kind']}")(work)
 
     async def _step(self, work: Work) -> None:
-        await self._ctx.step(self._steps[work["step"]], argument_of(work))
+        await self._ctx.step(self._steps[work["step"]], argument_of(work) | _facts_of_block(work))
+        self._note_result(work, work["label"])
+
+    async def _raise(self, work: Work) -> None:
+        raise ConnectionError(work["label"])
+
+    async def _saga(self, work: Work) -> None:
+        try:
+            block = await self._pass_block(work)
+        except Exception:
+            if not work["is_handled"]:
+                raise
+            await self._effect(f"handle {work['label']}")
+            return
+        if work["enclosing"] is not None:
+            self._blocks[work["enclosing"]].undos |= block.undos
+            self._blocks[work["enclosing"]].results |= block.results
+            return
+        self._sagas.kept |= block.undos
+        if reused := sorted(block.results & self._sagas.undone):
+            self._ledger.report(f"run {self._ctx.id} has completed a block with the results of the undone {reused}")
+        if work["is_confirmed"]:
+            await self._effect(f"confirm {work['label']}")
+
+    async def _pass_block(self, work: Work) -> _Block:
+        async with self._ctx.saga() as saga:
+            block = self._blocks[work["label"]] = _Block(saga)
+            try:
+                for inner in work["inner"]:
+                    await self._do(inner)
+            except (Exception, asyncio.CancelledError):
+                self._sagas.due |= block.undos
+                raise
+        return block
+
+    @property
+    def _sagas(self) -> Sagas:
+        return self._ledger.books.runs[self._ctx.id].sagas
+
+    def _register(self, undo: Work) -> None:
+        block = self._blocks[undo["block"]]
+        block.saga.undo(self._steps[undo["step"]].with_options(name=undo["label"]), undo)
+        block.undos.add(undo["label"])
+
+    def _note_result(self, work: Work, label: str) -> None:
+        if "block" in work:
+            self._blocks[work["block"]].results.add(label)
 
     async def _sleep(self, work: Work) -> None:
         await self._ctx.sleep(work["ms"] / 250)
@@ -170,6 +232,8 @@ class Chapter:
         count, ms = (3, 450) if work["step"] == "slow_thread" else (2, work["ms"])
         items = [{**argument_of(work), "label": f"{work['label']} {number}", "ms": ms} for number in range(count)]
         await self._ctx.map({**self._steps, **self._workflows}[work["step"]], items, **work["options"])
+        if "return_exceptions" not in work["options"]:
+            self._note_result(work, items[0]["label"])
 
     async def _start(self, work: Work) -> None:
         await self._ctx.start(self._workflows[work["step"]], argument_of(work))
@@ -177,6 +241,7 @@ class Chapter:
     async def _run(self, work: Work) -> None:
         with suppress(ChildFailedError):
             await self._ctx.run(self._workflows["sim.part"], work["inner"])
+            self._note_result(work, work["inner"][0]["label"])
 
     async def _gather(self, work: Work) -> None:
         await self._ctx.gather(*map(self._do, work["inner"]), **work["options"])
@@ -194,7 +259,8 @@ class Chapter:
 
     async def _wait_for_approval(self, work: Work) -> None:
         if work["in_child"]:
-            await self._ctx.run(self._workflows["sim.part"], [{**work, "kind": "sign"}])
+            signing = {name: value for name, value in work.items() if name != "undo"}
+            await self._ctx.run(self._workflows["sim.part"], [signing | {"kind": "sign"}])
         else:
             await self._sign(work)
         await self._effect(f"prepare {work['label']}")
@@ -228,6 +294,10 @@ class Chapter:
 def argument_of(work: Work) -> Work:
     """Return what the step or task of an operation gets."""
     return {name: work[name] for name in ("label", "ms", "failures")}
+
+
+def _facts_of_block(work: Work) -> Work:
+    return {name: work[name] for name in ("before", "undo", "hangs") if name in work}
 
 
 def request_options(drawn: dict[str, Any]) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
@@ -103,25 +104,27 @@ class Code:
         once, is_timed, used = "at_most_once" in options, "timeout" in options, tuple(features)
 
         async def on_the_loop(work: Any = None) -> str:
-            end = _BEGIN[0](work or {"label": "tick"}, used, once, is_timed, False)
-            if work and work.get("ms"):
-                await asyncio.sleep(work["ms"] / 1_000)
-            return end()
+            with _BEGIN[0](work or {"label": "tick"}, used, once, is_timed, False) as end:
+                if work and work.get("ms"):
+                    await asyncio.sleep(work["ms"] / 1_000)
+                return end()
 
         def in_a_thread(work: Any = None) -> str:
-            return _BEGIN[0](work, used, once, is_timed, True)()
+            with _BEGIN[0](work, used, once, is_timed, True) as end:
+                return end()
 
         return on_the_loop if is_async else in_a_thread
 
+    @contextmanager
     def _begin(
         self, work: Work, features: tuple[str, ...], once: bool, is_timed: bool, in_thread: bool
-    ) -> Callable[[], str]:
-        """Begin an effect, and return the function that ends it."""
+    ) -> Iterator[Callable[[], str]]:
+        """Begin an effect, and yield the function that ends it."""
         ledger, world, label = self._ledger, self._world, work["label"]
         current: Any = current_step()
         node, where = world.turning, (current.run_id, current.position)
         assert node is not None
-        ledger.begins(*where, label, current.idempotency_key, once=once)
+        effect = ledger.begins(*where, work, current.idempotency_key, once=once)
         run = ledger.books.runs[current.run_id]
         ledger.in_time.discard(where)
         ledger.note(current.run_id, *features)
@@ -130,8 +133,10 @@ class Code:
                 use(current)
                 ledger.note(current.run_id, feature)
         is_watchful = in_thread and WATCHFUL in self._draw.features
-        if in_thread and not is_timed and not is_watchful:
-            node.loop.thread_s = work.get("ms", 0) / 1_000
+        lingers = in_thread and not is_watchful and (not is_timed or "hangs" in work)
+        linger_ms = work.get("ms", 0) if lingers else 0
+        if lingers:
+            node.loop.thread_s = linger_ms / 1_000
         ledger.has_slow_threads |= current.name == "slow_thread"
 
         def end() -> str:
@@ -141,7 +146,7 @@ class Code:
             if ledger.tries[label] <= work.get("failures", 0):
                 run.in_doubt.discard(label)
                 raise ConnectionError(label)
-            if node.wall_us - current.started_at < STEP_TIMEOUT_MS * 1_000:
+            if "hangs" not in work and node.wall_us - current.started_at < STEP_TIMEOUT_MS * 1_000:
                 ledger.in_time.add(where)
             if in_thread and self._blocks:
                 self._blocks -= 1
@@ -149,7 +154,10 @@ class Code:
                 ledger.note(current.run_id, BUSY_LOOP)
             return f"did {label}"
 
-        return end
+        try:
+            yield end
+        finally:
+            effect.until_us = world.now_us + linger_ms * 1_000
 
     def _is_told_to_stop(self, within_ms: int) -> bool:
         """Work for so long in a thread, or until the stop signal is set."""
@@ -170,4 +178,4 @@ class Code:
         return f"{STOPPED}{label}"
 
 
-_BEGIN: list[Callable[..., Callable[[], str]]] = []
+_BEGIN: list[Callable[..., AbstractContextManager[Callable[[], str]]]] = []

@@ -69,6 +69,7 @@ def repeated(run: Run, label: str, *, once: bool) -> str | None:
     asked = [one for one in run.requests.values() if one.reason in ("interrupted", "uncertain")]
     if label in run.done and label != "greet" and not any(one.reason == "uncertain" for one in asked):
         return f"effect {label} of {run} began although its result was committed"
+    asked += [request for request in run.requests.values() if request.reason == "undo" and label in request.prompt]
     if once and run.begun[label] > len(asked) and "run.retrying" not in run.seen:
         return f"the at-most-once effect {label} of {run} began again, and nobody was asked"
     return None
@@ -173,15 +174,15 @@ def _policy_of(ledger: Ledger, run: Run) -> Policy:
     return parse_policy(stored)
 
 
-def _may_be_forced(ledger: Ledger, run: Run) -> bool:
+def may_be_forced(ledger: Ledger, run: Run) -> bool:
     return any(above.id in ledger.forced or not _policy_of(ledger, above).graceful for above in run.ancestry)
 
 
 def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
     """A cleanup that a cancelled run has reached finishes, or the run's log has an error, unless it was forced."""
     for run in ledger.runs():
-        unfinished = sorted(run.cleanups - run.done.keys())
-        if run.status == "cancelled" and unfinished and not _may_be_forced(ledger, run):
+        unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone)
+        if run.status == "cancelled" and unfinished and not may_be_forced(ledger, run):
             ledger.world.mark("a cleanup did not finish")
             if not any("cleanup" in message for (message,) in ledger.world.rows(_ERRORS, run.id)):
                 yield f"{run} did not finish its cleanup {unfinished}, and its log has no error"
@@ -190,7 +191,7 @@ def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
 def _skipped_cleanup(ledger: Ledger, run: Run) -> str | None:
     if "charge" not in run.done or not run.begun["charge"] or run.begun["refund"] or run.has_left:
         return None
-    if _may_be_forced(ledger, run):
+    if may_be_forced(ledger, run):
         return None
     if run.is_cancelling or "run.timed-out" in run.seen:
         # The time for a cleanup counts from the last claim, and stands still while the run asks.

@@ -24,10 +24,44 @@ class Asked:
     outcome: str | None = None
     closed_by: str | None = None
     is_delivered: bool = False
+    payload: Any = None
 
     @property
     def is_gate(self) -> bool:
         return self.position is None and self.prompt.startswith("gate")
+
+
+@dataclass
+class Sagas:
+    """What the blocks of one run have done. Undos and steps are known by their labels.
+
+    Attributes:
+        owed: the position of the block of each undo that is committed and has not run, oldest first.
+        due: the undos of the blocks whose body the code has left with an exception in this attempt.
+        kept: those of the outermost blocks that it has left normally.
+        skipped: those that a person has given up.
+        undone: the steps of rolled-back blocks that have not begun again since.
+        has_stopped_waiting: a person has let undos begin beside the work of their block.
+    """
+
+    owed: dict[str, str] = field(default_factory=dict)
+    due: set[str] = field(default_factory=set)
+    kept: set[str] = field(default_factory=set)
+    skipped: set[str] = field(default_factory=set)
+    undone: set[str] = field(default_factory=set)
+    key_by_undo: dict[str, str] = field(default_factory=dict)
+    position_by_key: dict[str, str] = field(default_factory=dict)
+    has_timed_out: bool = False
+    has_stopped_waiting: bool = False
+
+    @property
+    def left(self) -> list[str]:
+        """The undos that have to run before the attempt ends."""
+        return [undo for undo in self.owed if undo not in self.kept]
+
+    def inherited(self) -> Sagas:
+        """Return what a retry or fork begins with."""
+        return Sagas(kept=self.kept | self.skipped, undone=set(self.undone))
 
 
 @dataclass(eq=False)
@@ -36,6 +70,7 @@ class Run:
 
     Attributes:
         source: the run that it retries or forks; `origin` says which.
+        position: where its parent has started it, in the parent's current chapter.
         seen: when it last had an event of each type.
         done: the position of each step that it has completed in this chapter, by the step's label.
         begun: how often the effect with a label began in it; `positions` are those of their steps.
@@ -55,6 +90,7 @@ class Run:
     origin: str | None
     expires_us: int | None
     started_in: Run | None = None
+    position: str | None = None
     line: str | None = None
     worker: int | None = None
     has_slot: bool = False
@@ -74,6 +110,7 @@ class Run:
     cleanups: set[str] = field(default_factory=set)
     inputs: list[dict[str, Any]] = field(default_factory=list)
     requests: dict[str, Asked] = field(default_factory=dict)
+    sagas: Sagas = field(default_factory=Sagas)
 
     def __str__(self) -> str:
         return f"run {self.id} ({self.workflow})"
@@ -117,6 +154,7 @@ class Books:
         approvals: the ids of the requests that approved a payment, by its label.
         payments: the idempotency keys under which it was made.
         replies: for each call that was answered, its run, the chapter that answered, and its value.
+        undone_keys: the idempotency keys of the steps and undos of rolled-back blocks.
     """
 
     runs: dict[str, Run] = field(default_factory=dict)
@@ -124,6 +162,7 @@ class Books:
     approvals: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     payments: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     replies: list[tuple[Run, int, str]] = field(default_factory=list)
+    undone_keys: set[str] = field(default_factory=set)
 
     def add(self, state: RunState, default_queue: str) -> Run:
         """Enter a run that has just been accepted."""
@@ -132,6 +171,9 @@ class Books:
         queue, labels = state.queue or default_queue, json.loads(state.labels)
         run = Run(state.id, state.workflow, queue, labels, parent, source, origin.get("kind"), state.expires_at)
         run.started_in = self.runs.get(state.started_in or "")
+        run.position = state.position
+        if source is not None:
+            run.sagas = source.sagas.inherited()
         self.runs[run.id] = run
         return run
 

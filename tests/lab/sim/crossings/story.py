@@ -12,9 +12,9 @@ from osprotocol._definition.hooks import start_hooks, step_hooks
 from osprotocol.errors import EngineError, RunError, WorkerNotFoundError
 from osprotocol.workflow import known_workflows
 from tests.lab.harness import Violation
-from tests.lab.sim.crossings import rules
+from tests.lab.sim.crossings import rules, undos
 from tests.lab.sim.crossings.actions import ACTIONS
-from tests.lab.sim.crossings.features import features_of
+from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
@@ -49,12 +49,12 @@ def _callback(*args: object) -> None:
 
 
 class Crossing:
-    """A world whose number chooses its features. All of its clocks are right."""
+    """A world that may use some features. All of its clocks are right."""
 
-    def __init__(self, number: int) -> None:
-        self.world = world = World(f"crossing {number}")
+    def __init__(self, seed: str, features: frozenset[str]) -> None:
+        self.world = world = World(seed)
         self._chance = world.chance
-        self._draw = Draw(world.chance, features_of(number), _callback)
+        self._draw = Draw(world.chance, features, _callback)
         self.ledger = Ledger(world, self._draw.slots)
         self._patches = ExitStack()
         self._release = 0
@@ -128,7 +128,10 @@ class Crossing:
 
     def _plan_starts(self) -> None:
         draw = self._draw
-        starts = [(ROOTS[number % 2], program) for number, program in enumerate(draw_programs(draw, 4))]
+        programs = draw_programs(draw, 4)
+        if SAGA in draw.features:
+            programs = [Blocks(self._chance, 0.3).around(program) for program in programs]
+        starts = [(ROOTS[number % 2], program) for number, program in enumerate(programs)]
         for name, work in (*starts, *((name, argument_of(draw_work(draw, "step"))) for name in rules.TASKS)):
             options = draw.options("start", share=0.4)
             start = partial(Office.start, name=name, work=work, options=options, features=draw.take_used())
@@ -280,6 +283,7 @@ class Crossing:
             ledger.report(*late_votes(world), *early_timers(world))
             ledger.report(*rules.forgotten_replies(ledger), *rules.dropped_answers(ledger))
             ledger.report(*rules.remaining_parts(ledger), *rules.unreported_cleanups(ledger))
+            ledger.report(*undos.unlisted_undos(ledger))
         if not world.problems and self._draw.features & {"task.keep", "workflow.keep"}:
             self._outlast_keep()
         if not world.problems and "client.delete" not in self._draw.features:  # that dismisses a failure

@@ -1,0 +1,34 @@
+"""Sagas: simulated worlds in which blocks of `ctx.saga` fail, time out, and are cancelled, killed and retried."""
+
+from __future__ import annotations
+
+from tests.lab.harness import Harness, Tally, main
+from tests.lab.sim.crossings.rollbacks import Rollbacks
+from tests.lab.simulation import play
+
+
+def case(number: int, tally: Tally) -> None:
+    """One schedule."""
+    play(Rollbacks(number), tally)
+
+
+_OFTEN = (
+    *(f"rollback: {cause}" for cause in ("error", "stop", "cancel", "timeout")),
+    *(f"a {status} run was retried after a rollback" for status in ("failed", "cancelled")),
+    *("undo failed: retry", "undo failed: skip", "force skipped an undo", "undone work was done again"),
+)
+_RARE = ("undo overdue: retry", "undo overdue: skip", "undo running: retry", "undo running: skip")
+
+HARNESS = Harness(
+    name="sagas",
+    title="Simulation of sagas",
+    case=case,
+    full=2_000,
+    small=40,
+    share=1_000,
+    quotas={**dict.fromkeys(_OFTEN, 100), **dict.fromkeys(_RARE, 5)},
+    small_marks=_OFTEN,
+)
+
+if __name__ == "__main__":
+    main(HARNESS)

@@ -1,0 +1,108 @@
+"""A world whose programs are mostly blocks of `ctx.saga`, and whose operators aim at the blocks and their rollbacks."""
+
+from __future__ import annotations
+
+import random
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from osprotocol import Cancel, Retry, Timeout
+from osprotocol.errors import EngineError, RunError
+from tests.lab.sim.crossings.blocks import SAGA, Blocks
+from tests.lab.sim.crossings.features import FEATURES, with_needs
+from tests.lab.sim.crossings.office import Office
+from tests.lab.sim.crossings.operations import FINALLY, KINDS, draw_programs
+from tests.lab.sim.crossings.runs import Run
+from tests.lab.sim.crossings.story import Crossing
+
+_ALWAYS = ("client.start", "ctx.step", SAGA)
+_OFTEN = (
+    *(f"ctx.{kind}" for kind in KINDS),
+    *("step.retry", "step.at_most_once", "run.fork", "run.reject", "event.deploy", FINALLY),
+)
+_STRIKES = ("cancel", "cancel", "force", "pause", "gate", "kill", "kill", "stop")
+_RUNS = 3
+
+
+def _features_of(number: int) -> frozenset[str]:
+    chance = random.Random(f"saga features {number}")
+    rare = chance.choice((0, 0.03, 0.12))
+    drawn = [feature for feature in FEATURES if chance.random() < (0.35 if feature in _OFTEN else rare)]
+    return with_needs([*_ALWAYS, *drawn, chance.choice(("ctx.gather", "ctx.first", "ctx.run"))], chance)
+
+
+class Rollbacks(Crossing):
+    """A crossing of `ctx.saga` with a few other features."""
+
+    def __init__(self, number: int) -> None:
+        super().__init__(f"rollbacks {number}", _features_of(number))
+
+    def _plan_starts(self) -> None:
+        blocks = Blocks(self._chance, 0.85)
+        for program in draw_programs(self._draw, _RUNS):
+            work = blocks.around(program)
+            work[0]["is_free"] = self._chance.random() < 0.8
+            start = partial(Office.start, name="sim.letter", work=work, options=self._start_options(), features=[])
+            self._jobs.append(partial(self._start, start, 150, False))
+        for how in self._chance.choices(_STRIKES, k=self._chance.randint(0, 4)):
+            self._jobs.append(partial(self._strike_block, how))
+        self._jobs.append(self._retry_all)
+
+    def _start_options(self) -> dict[str, Any]:
+        chance = self._chance
+        on_timeout: Any = chance.choice(("fail", "fail", "cancel"))
+        clock: Any = chance.choice(({}, {"clock": "wall"}))
+        options = {
+            "timeout": Timeout(ms=chance.randrange(50, 900), on_timeout=on_timeout, **clock),
+            "retry": Retry(attempts=chance.choice((1, 2)), delay_ms=chance.choice((0, 150))),
+            "cancel": Cancel(graceful_timeout_ms=chance.choice((120, 300, 2_000))),
+        }
+        return {name: option for name, option in options.items() if chance.random() < 0.35}
+
+    async def _strike_block(self, how: str, office: Office) -> None:
+        """Do something to a run that is in a block or rolls one back, or to one of its ancestors."""
+        event = self._chance.choice(("saga.started", "saga.rolling-back"))
+        await office.nap(0, self._chance.choice((100, 1_000)))
+        run = await office.find(lambda: (run for run in self.ledger.unfinished() if event in run.seen))
+        await office.nap(0, 100)
+        with suppress(EngineError, RunError):
+            await self._strike_run(how, self._chance.choice(run.ancestry), office)
+
+    async def _strike_run(self, how: str, run: Run, office: Office) -> None:
+        execution = await office.handle(run)
+        workers = [node for node in self._living() if node.number == run.worker]
+        match how:
+            case "cancel":
+                await execution.cancel("enough", by="olaf")
+            case "force":
+                self.ledger.forced.add(run.id)
+                await execution.cancel("enough", by="olaf", graceful=False)
+            case "pause":
+                await execution.pause("wait", by="olaf")
+                await office.nap(10, 500)
+                await execution.resume(by="olaf")
+            case "gate":
+                office.spawn(execution.wait_for_approval("gate of a block", on_reject="cancel"))
+                gate = await office.find(lambda: (asked for asked in run.open_requests if asked.is_gate))
+                await office.nap(0, 250)
+                await execution.reject("no", request_id=gate.id, by="bob")
+            case "kill" if workers:
+                workers[0].die()
+            case "stop" if workers:
+                self._stop(workers[0])
+
+    async def _retry_all(self, office: Office) -> None:
+        """Retry each run that fails or is cancelled, and its retry."""
+        tried: set[Run] = set()
+
+        def is_due(run: Run) -> bool:
+            is_early = run.parent is None and len(run.lineage) <= 2
+            return is_early and run.status in ("failed", "cancelled") and run not in tried
+
+        while True:
+            run = await office.find(lambda: filter(is_due, self.ledger.books.runs.values()))
+            tried.add(run)
+            with suppress(EngineError, RunError):
+                await (await office.handle(run)).retry(by="olaf")
+                self.world.mark(f"a {run.status} run was retried after a rollback", "saga.rolled-back" in run.seen)

@@ -1,0 +1,206 @@
+"""The rules of `ctx.saga`.
+
+Three witnesses have to agree: the workflow's code says how each block ended, the steps say what they did and with which
+key, and the events say what was committed.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._lifecycle.state import Event
+from tests.lab.sim.crossings import rules
+from tests.lab.sim.crossings.runs import Asked, Run
+from tests.lab.sim.node import Node
+
+if TYPE_CHECKING:
+    from tests.lab.sim.crossings.ledger import Ledger
+
+_LOG = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ?"
+
+
+@dataclass
+class Effect:
+    """One call of a step's function. It is at work `until_us`, unless its process dies."""
+
+    run: Run
+    node: Node
+    position: str
+    label: str
+    key: str
+    until_us: float = math.inf
+
+
+def _is_within(position: str | None, block: str) -> bool:
+    return f"{position}.".startswith(f"{block}.")
+
+
+def _block_of(position: str | None) -> str:
+    """Return the position of the block that an operation of a rollback belongs to."""
+    assert position is not None
+    return position.rsplit(".", 2)[0]
+
+
+def _children_in(ledger: Ledger, run: Run, block: str) -> list[Run]:
+    runs = ledger.books.runs.values()
+    return [child for child in runs if child.parent in run.lineage and _is_within(child.position, block)]
+
+
+# ------------------------------------------------------------------ when an effect begins
+
+
+def wrong_effect(ledger: Ledger, effect: Effect, work: dict[str, Any]) -> Iterator[str]:
+    """Apply the rules that an effect can break."""
+    run, label = effect.run, effect.label
+    if effect.key in ledger.books.undone_keys:
+        yield f"effect {label} of {run} has the key {effect.key}, which belongs to undone work"
+    for follower in work.get("before", ()):
+        if follower in run.done:
+            yield f"effect {label} of {run} began after the step {follower}, which follows its block"
+    if "undo" in work and work["undo"]["label"] not in run.sagas.owed:
+        yield f"effect {label} of {run} began before its undo was committed"
+    if label.startswith("undo-"):
+        yield from _wrong_undo(effect)
+        yield from _early_undo(ledger, effect)
+
+
+def _wrong_undo(effect: Effect) -> Iterator[str]:
+    """Undos run only for a block that did not end normally, newest first, and each with one key."""
+    run, label, sagas = effect.run, effect.label, effect.run.sagas
+    if not (label in sagas.due or run.is_cancelling or sagas.has_timed_out):
+        yield f"{label} of {run} began, although nothing has stopped its block"
+    owed = [undo for undo, block in sagas.owed.items() if _is_within(block, _block_of(effect.position))]
+    if owed[-1:] != [label]:
+        yield f"{label} of {run} began, but is not the newest of {owed}"
+    if sagas.key_by_undo.setdefault(label, effect.key) != effect.key:
+        yield f"{label} of {run} began again with another key"
+
+
+def _early_undo(ledger: Ledger, effect: Effect) -> Iterator[str]:
+    """An undo begins after the steps, threads, child runs and newer undos of its block, unless a person says so."""
+    run, block = effect.run, _block_of(effect.position)
+    if run.sagas.has_stopped_waiting:
+        return
+    for other in ledger.effects_by_run[run]:
+        is_at_work = other.until_us > ledger.world.now_us and other.node is effect.node
+        is_awaited = other.label != effect.label and other.label not in run.sagas.skipped
+        if is_at_work and is_awaited and _is_within(other.position, block):
+            yield f"{effect.label} of {run} began while {other.label} was at work"
+    for child in _children_in(ledger, run, block):
+        if child.parent is run and not child.is_final:
+            yield f"{effect.label} of {run} began before the end of its child, {child}"
+
+
+def unasked_repetition(effect: Effect) -> str | None:
+    """A retry asks before it repeats an at-most-once step of a rolled-back block."""
+    run, label = effect.run, effect.label
+    is_forked = any(earlier.origin == "fork" for earlier in run.lineage)
+    if label not in run.sagas.undone or label.startswith("undo-") or is_forked:
+        return None
+    requests = (asked for earlier in run.lineage for asked in earlier.requests.values())
+    if any(asked.kind == "attention" and asked.position == effect.position for asked in requests):
+        return None
+    return f"the undone at-most-once effect {label} of {run} began again, and nobody was asked"
+
+
+def enter_effect(ledger: Ledger, effect: Effect) -> None:
+    """Note that an effect has begun."""
+    ledger.effects_by_run[effect.run].append(effect)
+    effect.run.sagas.position_by_key[effect.key] = effect.position
+    for run in effect.run.ancestry:
+        if effect.label in run.sagas.undone:
+            ledger.world.mark("undone work was done again")
+            run.sagas.undone.remove(effect.label)
+
+
+# ------------------------------------------------------------------ when an event is committed
+
+
+def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked | None) -> None:
+    """Note what an event means for the blocks of a run."""
+    sagas = run.sagas
+    match event.type:
+        case "saga.undo-registered":
+            assert event.name is not None
+            sagas.owed.pop(event.name, None)
+            sagas.owed[event.name] = data["saga"]
+            sagas.key_by_undo.pop(event.name, None)
+        case "step.completed" if event.name in sagas.owed:
+            del sagas.owed[event.name]
+        case "request.completed" if asked is not None and asked.reason == "undo":
+            _enter_answer(ledger, asked, data["action"])
+        case "saga.rolling-back":
+            ledger.world.mark(f"rollback: {data['cause']}")
+            block = _block_of(event.position)
+            sagas.kept -= {undo for undo, owner in sagas.owed.items() if _is_within(owner, block)}
+        case "saga.rolled-back":
+            _enter_undone(ledger, run, _block_of(event.position))
+        case "run.timed-out":
+            sagas.has_timed_out = True
+        case "run.retrying" | "run.continued":
+            sagas.due.clear()
+            sagas.has_timed_out = False
+    if event.type == "run.continued":  # positions start over
+        sagas.owed.clear()
+        sagas.position_by_key.clear()
+        for child in ledger.books.runs.values():
+            if child.parent is run:
+                child.position = None
+
+
+def _enter_answer(ledger: Ledger, asked: Asked, action: str) -> None:
+    sagas, problem = asked.run.sagas, asked.payload["problem"]
+    ledger.world.mark(f"undo {problem}: {action}")
+    if action != "skip":
+        return
+    if problem == "running":
+        sagas.has_stopped_waiting = True
+    else:
+        sagas.skipped.add(asked.payload["step"])
+        del sagas.owed[asked.payload["step"]]
+
+
+def _enter_undone(ledger: Ledger, run: Run, block: str) -> None:
+    sagas = run.sagas
+    for label, position in list(run.done.items()):
+        if _is_within(position, block):
+            del run.done[label]
+            run.in_doubt.discard(label)
+            sagas.undone.add(label)
+    for child in _children_in(ledger, run, block):
+        if child.parent is run and child.is_final:
+            sagas.undone.update(child.done)
+    ledger.books.undone_keys.update(key for key, at in sagas.position_by_key.items() if _is_within(at, block))
+
+
+def wrong_event(ledger: Ledger, run: Run, event: Event) -> str | None:
+    """No attempt ends with an undo left, except by force, and none follows a skipped undo."""
+    if event.type not in ("run.completed", "run.failed", "run.cancelled", "run.retrying", "run.continued"):
+        return None
+    if event.type == "run.retrying" and run.sagas.skipped:
+        return f"{run} is retried, although {sorted(run.sagas.skipped)} was skipped"
+    if not run.sagas.left:
+        return None
+    if event.type == "run.cancelled" and rules.may_be_forced(ledger, run):
+        ledger.world.mark("force skipped an undo")
+        return None
+    return f"{run} has {event.type}, and never ran {run.sagas.left}"
+
+
+def wrong_successor(run: Run) -> str | None:
+    """No retry follows a forced or skipped undo."""
+    if run.source is None or run.origin != "retry":
+        return None
+    abandoned = [*run.source.sagas.left, *sorted(run.source.sagas.skipped)]
+    return f"{run} retries {run.source}, which never ran {abandoned}" if abandoned else None
+
+
+def unlisted_undos(ledger: Ledger) -> Iterator[str]:
+    """The log of a run lists the undos that force has skipped."""
+    for run in ledger.runs():
+        for undo in run.sagas.left:
+            if not any(undo in message for (message,) in ledger.world.rows(_LOG, run.id)):
+                yield f"force skipped {undo} of {run}, and its log does not say so"
