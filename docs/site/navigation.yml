@@ -12,6 +12,7 @@
     - Approvals and inputs: human-in-the-loop.md
     - answering.md
     - retries-and-timeouts.md
+    - sagas.md
     - Schedules, concurrency and rate limits: schedules.md
     - Messages and long-running workflows: messages.md
     - conversation.md

@@ -56,7 +56,7 @@
   answers: [workers.md#route-tasks-to-a-queue]
 - question: How do I undo earlier steps after a failure?
   keywords: saga
-  answers: [concepts.md#cleanup-and-compensation-saga]
+  answers: [sagas.md, sagas.md#undo-steps-after-a-failure-compensation]
 - question: How do I wait for three days?
   keywords: sleep
   answers: [concepts.md#sleep-for-minutes-or-days]

@@ -25,6 +25,7 @@ changing-code.md#agents: reference/versioning.md#agents
 changing-code.md#check-compatibility-before-you-deploy: changing-code.md#check-before-you-deploy
 changing-code.md#steps-that-a-deploy-interrupts: reference/versioning.md#steps-that-a-deploy-interrupts
 concepts.md#callbacks: hooks.md#callbacks
+concepts.md#cleanup-and-compensation-saga: sagas.md
 concepts.md#context-variables: reference/replay.md#context-variables
 concepts.md#fan-out-and-child-runs: concepts.md#run-steps-in-parallel
 concepts.md#progress-and-logs: progress.md#report-progress

@@ -6,7 +6,10 @@ from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 
+import pytest
+
 from osprotocol import testing
+from osprotocol.errors import RunFailedError
 from tests.examples.loading import example
 
 
@@ -53,6 +56,13 @@ async def test_the_ledger(tmp_path: Path) -> None:
     verifier = testing.Verifier(reset=lambda: ledger.write_bytes(b""), probe=ledger.read_bytes)
     with example("survives_kill.py") as kill:
         assert await verifier.verify(kill.keep_ledger, kill.Job(str(folder), str(ledger), 0)) == 3
+
+
+async def test_the_trip_that_is_rolled_back() -> None:
+    with example("book_trip.py") as trip:
+        verifier = testing.Verifier(reset=trip.booking_by_key.clear, probe=lambda: list(trip.booking_by_key.values()))
+        with pytest.raises(RunFailedError, match="no car"):
+            await verifier.verify(trip.book_trip, "Ann")
 
 
 def _repository(folder: Path) -> str:

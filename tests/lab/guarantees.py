@@ -178,6 +178,13 @@ HELD = {
             "postgres/test_plain_python.py::test_generated_programs_do_what_plain_python_does",
         ),
     ),
+    "G24": Held(
+        ("simulation",),
+        (
+            "docs/recipes/test_saga.py::test_a_disturbed_rollback_still_undoes_the_order",
+            "docs/recipes/test_saga_workers.py::test_an_order_is_undone_across_workers_and_its_retry_completes_it",
+        ),
+    ),
 }
 
 

@@ -46,10 +46,6 @@ def returns(result: object) -> Callable[[World], bool]:
     return lambda world: world.result == result
 
 
-def is_charged_if_and_only_if_shipped(world: World) -> bool:
-    return world.still_has("charged", undo="refunded") == world.still_has("ship(", undo="recalled")
-
-
 def is_unlocked(world: World) -> bool:
     return not world.still_has("locked", undo="released")
 
@@ -79,7 +75,6 @@ print_in_world = print
 def print(*words: object) -> None:
     print_in_world(*words)
 """
-_SAGA = "concepts: Cleanup and compensation (saga)"
 _CHECKED_OUT = once("charged 7", "ship(7)")
 _BOTH_SHIPPED = once("ship(7)", "ship(8)")
 
@@ -113,8 +108,6 @@ RECIPES = (
     Recipe("concepts: Run steps in parallel", "express", (7,), _CHECKED_OUT),
     Recipe("concepts: Wait for the first of several operations", "ship_unless_withdrawn", (7,), once("ship(7)")),
     Recipe("concepts: Child workflows", "renew_subscription", (7,), _CHECKED_OUT),
-    Recipe(_SAGA, "ship_or_refund", (7,), is_charged_if_and_only_if_shipped, has_cleanup=True),
-    Recipe(_SAGA, "ship_or_refund", (13,), is_charged_if_and_only_if_shipped, has_cleanup=True),
     Recipe("concepts: Release a lock", "ship_locked", (7,), is_unlocked, has_cleanup=True),
     Recipe("concepts: Release a lock", "ship_locked", (13,), is_unlocked, has_cleanup=True),
     Recipe("concepts: Code that creates asyncio tasks", "ship_batch", ([7, 8],), _BOTH_SHIPPED),
@@ -217,5 +210,6 @@ EXAMPLES_BY_EXCUSE = {
         "incoming-webhooks: Callback URLs",
         "transactions: Transactional steps (2)",
     ),
+    "test_saga.py disturbs it, and also its rollback": ("sagas: Undo steps after a failure (compensation)",),
     "a trial cannot hold a process, so test_process_step.py disturbs it": ("processes: Kill a step that hangs",),
 }

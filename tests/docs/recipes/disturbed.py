@@ -189,9 +189,11 @@ class Disturbed(Trial):
         is_independent = current_step().run_id in self.notes.starts  # the first run's timeout does not reach it
         if not self._is_chosen(f"{when} {_current_call()}", _IN_ANY_STEP if is_independent else tuple(Kind)):
             return
+        has_further_effects = self._kind not in (Kind.FAILURE, Kind.HANG, Kind.KILL)
+        released = self._released
         self._held = current_step()
-        self._released.wait()
-        if self._kind in (Kind.FAILURE, Kind.HANG, Kind.KILL):  # the thread has no further effects
+        released.wait()
+        if not has_further_effects:
             raise ConnectionError("disturbed")
 
     def _release(self) -> None:
