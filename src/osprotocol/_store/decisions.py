@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final
+from itertools import product
+from typing import Final, TypeAlias
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.notices import (
@@ -19,6 +20,8 @@ from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode
 
 KINDS: Final = ("approval", "input")
+EarlierPositions: TypeAlias = Callable[[int, str], Sequence[str]]
+"""Given the key of a run and a position, returns where that operation was before a retry began its saga again."""
 
 
 def open_approval(
@@ -26,15 +29,14 @@ def open_approval(
     key: int,
     command: c.OpenRequest,
     is_kept: Callable[[str], bool] = lambda _: False,
-    earlier_positions: Sequence[str] = (),
+    earlier_positions: EarlierPositions = lambda run, position: (),
 ) -> Decision:
     """Open an approval. If it repeats a rejected one, it names the rejection, and its timeout does not approve.
 
     `is_kept` says by its id whether the run has replayed a rejection, and so does not repeat that request.
-    `earlier_positions` are those that it had before a retry began its saga again.
     """
-    positions = () if command.position is None else (command.position, *earlier_positions)
-    for run in _earlier_tries(transaction, transaction.state(key)):
+    positions = () if command.position is None else (command.position, *earlier_positions(key, command.position))
+    for run in _earlier_tries(transaction, transaction.state(key), earlier_positions):
         for one in map(RequestState._make, reversed(transaction.rows("vetoes_of_run", run, LIKE_VETO))):
             is_same = one.prompt == command.prompt or one.position in positions
             if is_same and not is_kept(one.id) and _is_current(transaction, one):
@@ -42,16 +44,16 @@ def open_approval(
     return transaction.apply(key, command)
 
 
-def _earlier_tries(transaction: Transaction, state: RunState) -> list[int]:
+def _earlier_tries(transaction: Transaction, state: RunState, earlier_positions: EarlierPositions) -> list[int]:
     """Return the runs that may have done what a run does now, newest first. That includes its own earlier attempts."""
     found = {state.key} if state.attempt > 1 else set()
     if state.is_copied:
         found |= set(transaction.keys("runs_from_or_of_seed", state.seed)) - {state.key}
     if state.parent is not None:
-        for parent in _earlier_tries(transaction, transaction.state(state.parent)):
-            found.update(
-                transaction.keys("children_of_call", parent, state.workflow, state.position, state.input_digest)
-            )
+        parents = _earlier_tries(transaction, transaction.state(state.parent), earlier_positions)
+        earlier = earlier_positions(state.parent, state.position) if parents and state.position else ()
+        for parent, position in product(parents, (state.position, *earlier)):
+            found.update(transaction.keys("children_of_call", parent, state.workflow, position, state.input_digest))
     return sorted(found, reverse=True)
 
 

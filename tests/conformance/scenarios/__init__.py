@@ -59,6 +59,7 @@ _FILES = (
     "repeating",
     "chapters",
     "what_a_retry_keeps",
+    "saga_retries",
     "draws",
     "late",
     "successors",

@@ -8,6 +8,7 @@ from typing import Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of
 from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.request_checks import (
     approval_of,
     approval_request,
@@ -25,6 +26,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.requests import RequestCall, ask
+from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
@@ -102,8 +104,15 @@ class _ApprovalCall(RequestCall):
             self.attempt.worker.writer.expect_large()
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        earlier = self.attempt.history.markers.earlier_positions(self.position)
-        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept, earlier)
+        def earlier_positions(run: int, position: str) -> list[str]:
+            if run == self.attempt.claim.key:
+                return self.attempt.history.markers.earlier_positions(position)
+            # An ancestor's journal is worth reading only if a timeout could override a rejection.
+            if not command.auto_approve or transaction.state(run).format < SAGAS:
+                return []
+            return read_journal(transaction.journal(run)).markers.earlier_positions(position)
+
+        return decisions.open_approval(transaction, self.attempt.claim.key, command, self._is_kept, earlier_positions)
 
     def _is_kept(self, request_id: str) -> bool:
         rejections = (one.begun for one in list(self.attempt.history.recorded.values()) if one.is_denied)
