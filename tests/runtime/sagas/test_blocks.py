@@ -178,6 +178,20 @@ async def test_a_mismatch_undoes_nothing_until_the_code_is_repaired(edit):
         assert (await run.wait(), done) == ("failed", ["reserve", "release", "refund"])
 
 
+async def test_a_patch_keeps_the_error_that_has_begun_a_rollback():
+    edits = set()
+
+    async def ship(ctx):
+        if not (edits and ctx.patched("repaired")):
+            raise KeyError("a bug")
+
+    async with testing.connect(autojump=False, always_park=True) as client:
+        run = await start(client, order(ship, (later, "refund", 60)))
+        edits.add("repaired")
+        await client.clock.advance(60)
+        assert ((await run.refresh()).status, done) == ("failed", ["charge", "refund"])
+
+
 async def test_a_person_can_accept_other_arguments_for_an_undo():
     async with mismatched("changed") as (run, _):
         await run.respond("accept")

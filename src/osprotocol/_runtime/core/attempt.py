@@ -118,6 +118,9 @@ class Sagas(Protocol):
 
     def is_in_block(self, position: str) -> bool: ...
 
+    def is_being_undone(self, position: str) -> bool:
+        """Return whether the rollback of a block around a position has begun, in this pass or an earlier one."""
+
     def advance(self) -> bool:
         """Do what is due after the replay, and return whether that resumes a branch or ends the attempt."""
 

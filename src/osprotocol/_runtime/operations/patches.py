@@ -76,6 +76,8 @@ class Patch:
             attempt.journal.mark(position, OldCode(self._name))
         if history.markers.has(position, OldCode(self._name)) or history.has_passed(position):
             return _Evidence.OLD_CODE
+        if attempt.sagas is not None and attempt.sagas.is_being_undone(position):
+            return _Evidence.OLD_CODE  # which has left its block without a further record
         return _Evidence.NONE
 
     def _leads(self, line: _Line) -> bool:

@@ -91,8 +91,7 @@ class EmbeddedSaga(Saga):
             return
         attempt.gate.update()  # the timeout may have passed since the last commit
         is_stopped = branch.is_stopped and not self._was_stopped
-        is_doomed = self._supervisor.is_doomed(self._supervisor.block_around(position))
-        if is_stopped or is_doomed or not _ENDING.isdisjoint(attempt.gate.holds):
+        if is_stopped or self._supervisor.is_being_undone(position) or not _ENDING.isdisjoint(attempt.gate.holds):
             await ContextOperation(attempt, "ctx.saga", partial(Attempt.pass_boundary, durable=False))
 
     # -------------------------------------------------------------- registering
@@ -121,7 +120,7 @@ class EmbeddedSaga(Saga):
         recorded = check_recorded(attempt, position, registration)
         if recorded is not None:
             return recorded.last.number
-        if self._supervisor.is_doomed(registration.block):
+        if self._supervisor.is_being_undone(position):
             text = f"the undo {registration.name} does not run, since the rollback began before it was registered"
             attempt.claim.warn_once(f"{text}; register each undo before its step")
             return None
@@ -223,7 +222,6 @@ class _Registration(DescribedStep):
     ) -> None:
         super().__init__(attempt.caller, position, definition, arguments)
         self.kind = SAGA
-        self.block = block
         self._value = encode({"saga": block.position})
 
     def entry(self) -> c.Entry:

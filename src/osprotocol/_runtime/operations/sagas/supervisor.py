@@ -59,22 +59,23 @@ class Supervisor:
         return bool(self._blocks)
 
     def is_in_block(self, position: str) -> bool:
-        return self.block_around(position) is not None
+        return self._block_around(position) is not None
 
-    def block_around(self, position: str) -> Block | None:
+    def _block_around(self, position: str) -> Block | None:
         """Return the innermost open block that a position is in."""
         return next((self._blocks[group] for group in groups_around(position) if group in self._blocks), None)
 
-    def is_doomed(self, block: Block | None) -> bool:
-        """Return whether the rollback of a block, or of one around it, has begun in this pass or an earlier one."""
-        if block is None:
-            return False
-        is_recorded = f"{block.rollback}1" in self._attempt.history.recorded
-        return is_recorded or block.position in self._rollbacks or self.is_doomed(block.outer)
+    def is_being_undone(self, position: str) -> bool:
+        block = self._block_around(position)
+        while block is not None:
+            if block.position in self._rollbacks or f"{block.rollback}1" in self._attempt.history.recorded:
+                return True
+            block = block.outer
+        return False
 
     def open(self, position: str, branch: int) -> Block:
         """Note that the code enters a block."""
-        block = self._blocks[position] = Block(position, branch, self.block_around(position))
+        block = self._blocks[position] = Block(position, branch, self._block_around(position))
         if block.outer is not None:
             block.outer.inner.add(position)
         self._store_phase()
