@@ -15,7 +15,7 @@ import pytest
 
 from osprotocol import __version__, connect
 from osprotocol._foundation import limits
-from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, SAFE_RECOVERY, STABLE_REPLAY
+from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, SAFE_RECOVERY, SAGAS, STABLE_REPLAY
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.processes.waiting import until as eventually
@@ -43,6 +43,7 @@ def each_release(has_format):
 OF_ANY_FORMAT = each_release(lambda format: True)
 OF_AN_OLDER_FORMAT = each_release(lambda format: format < NEWEST_FORMAT)
 BEFORE_FORMATS = each_release(lambda format: format == FIRST_FORMAT)
+BEFORE_SAGAS = each_release(lambda format: format < SAGAS)
 SINCE_FORMATS = each_release(lambda format: format > FIRST_FORMAT)
 
 
@@ -377,3 +378,46 @@ async def test_it_reports_a_run_that_keeps_crashing_todays_workers(old):
     async with only_old(old) as client:
         crash(old, run.id, limits.DEATHS_BEFORE_POISON - 1)
         assert (await asked(await client.get(run.id))).requests[0].payload == {"reason": "poison"}
+
+
+async def finish_refund(run):
+    await eventually(lambda: run.id in flows.REFUND_MAY_END)
+    flows.REFUND_MAY_END.pop(run.id).set()
+    return await run.wait(), (await run.steps())[-1].status
+
+
+@BEFORE_SAGAS
+async def test_its_cancel_sets_no_timer_that_would_end_a_rollback(old):
+    async with only_new(old):
+        run = await flows.order.start()
+        await eventually(lambda: run.id in flows.REFUND_MAY_END)
+        assert old.do("cancel", run.id) is None
+        assert sql(old.url, "SELECT cancel_deadline, due_at FROM runs WHERE id = %s", run.id) == [(None, None)]
+        assert await finish_refund(run) == ("cancelled", "completed")
+
+
+@BEFORE_SAGAS
+async def test_a_rollback_asks_again_after_its_cancel(old):
+    run = await parked(old, flows.order, broken=["refund"])
+    async with only_old(old) as client:
+        assert old.do("cancel", run.id) is None
+        await assert_left(client, run.id)
+    async with only_new(old) as client:
+        run = await asked(await client.get(run.id))
+        await run.respond("retry")
+        assert await finish_refund(run) == ("cancelled", "completed")
+
+
+@BEFORE_SAGAS
+async def test_its_force_leaves_a_line_in_the_log_of_a_saga(old):
+    run = await parked(old, flows.order, broken=["refund"])
+    async with only_old(old) as client:
+        assert old.do("force", run.id) is None
+        assert "lists the skipped undos" in (await (await client.get(run.id)).read_logs())[-1].message
+
+
+@pytest.mark.parametrize("old", ["a2245f52"], indirect=True)
+async def test_it_shows_a_run_that_is_rolling_back(old):
+    run = await parked(old, flows.order, broken=["refund"])
+    for command in ("show", "events"):
+        assert "refund" in databases.osp(checked_out("a2245f52"), command, run.id, "--db", old.url)

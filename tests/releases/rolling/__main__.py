@@ -26,6 +26,8 @@ async def main(url):
                     async with await psycopg.AsyncConnection.connect(url.partition("?")[0]) as connection:
                         run = await flows.plain.with_options(connection=connection).start(False)
                     await run.result
+                case ["force", run_id]:
+                    await (await client.get(run_id)).cancel(graceful=False)
                 case [verb, run_id, *arguments]:
                     try:
                         await getattr(await client.get(run_id), verb)(*arguments)

@@ -1,5 +1,6 @@
 """Workflows whose runs have the newest format once today's worker has begun them."""
 
+import asyncio
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -7,6 +8,7 @@ import osprotocol
 from osprotocol import ApprovalConfig, Context, Retry, step, workflow
 
 BROKEN = set()
+REFUND_MAY_END: dict[str, asyncio.Event] = {}
 DAY = timedelta(days=1)
 
 
@@ -65,6 +67,19 @@ async def edited(ctx: Context, is_modern: bool) -> str:
     await (ctx.sleep(DAY) if "code" in BROKEN else ctx.step(release))
     await ctx.wait_for_message("go")
     return await ctx.step(release)
+
+
+async def refund(run_id: str) -> None:
+    if "refund" in BROKEN:
+        raise ConnectionError("down")
+    await REFUND_MAY_END.setdefault(run_id, asyncio.Event()).wait()
+
+
+@workflow(name="rolling.order")
+async def order(ctx: Context) -> None:
+    async with ctx.saga() as saga:
+        saga.undo(refund, ctx.id)
+        raise ValueError("out of stock")
 
 
 @dataclass
