@@ -27,6 +27,29 @@ class Blocks:
         self._chance = chance
         self._density = density
 
+    def with_branches(self, program: list[Work], depth: int = 0) -> list[Work]:
+        """Deal a program and some more steps to the branches of a gather or race, which may branch again."""
+        chance = self._chance
+        branches = [[self._step()] for _ in range(chance.choice((2, 2, 3)))]
+        afterward = [self._failure()] if chance.random() < 0.3 else []
+        for work in program:
+            (afterward if work["kind"] == "continue_with" else chance.choice(branches)).append(work)
+        for branch in branches:
+            if chance.random() < 0.25:
+                branch.insert(chance.randint(0, len(branch)), self._failure())
+            if not depth and chance.random() < 0.15:
+                branch[:] = self.with_branches(branch, depth + 1)
+        inner = [self._work("sequence", inner=branch) for branch in branches]
+        options = {"return_exceptions": chance.random() < 0.2}
+        return [self._work(chance.choice(("gather", "gather", "race")), inner=inner, options=options), *afterward]
+
+    def _work(self, kind: str, **more: object) -> Work:
+        return {"kind": kind, "label": self._label(), "features": [], **more}
+
+    def _step(self) -> Work:
+        name = self._chance.choice(("plain", "plain", "thread"))
+        return self._work("step", step=name, ms=self._chance.choice((0, 5, 50, 150)), failures=0)
+
     def around(self, program: list[Work], enclosing: tuple[str, ...] = ()) -> list[Work]:
         """Return a program with blocks. `enclosing` has the labels of those that it is in, the outermost first."""
         rest = list(program)
@@ -61,7 +84,6 @@ class Blocks:
 
     def _failure(self) -> Work:
         """Draw a step that fails at first or times out, or an error of the workflow's own code."""
-        work = {"kind": "step", "label": self._label(), "features": [], "step": "plain", "ms": 50, "failures": 0}
         hang_ms = self._chance.choice((*5 * [3 * STEP_TIMEOUT_MS], _BEYOND_CLEANUP_MS))
         ways: list[Work] = [
             *3 * [{"failures": 1}],
@@ -69,14 +91,16 @@ class Blocks:
             {"step": "timed_thread", "ms": hang_ms, "hangs": True},
             {"kind": "raise"},
         ]
-        return work | self._chance.choice(ways)
+        return self._step() | self._chance.choice(ways)
 
     def _covered(self, work: Work, enclosing: tuple[str, ...]) -> Work:
         """Return an operation, mostly with an undo, and with blocks in its branches or child run."""
         work = dict(work)
         if work["kind"] == "run":
             work["inner"] = self.around(work["inner"])
-        elif work["kind"] in ("gather", "first"):
+        elif work["kind"] == "sequence":
+            work["inner"] = self.around(work["inner"], enclosing)
+        elif work["kind"] in ("gather", "first", "race"):
             work["inner"] = [self.around([branch], enclosing)[0] for branch in work["inner"]]
         if enclosing:
             work["block"] = enclosing[-1]

@@ -133,10 +133,10 @@ class Office:
     async def _send(self, asked: Asked, execution: Execution[Any]) -> str:
         if asked.prompt == "news":
             self.ledger.touched.update(run.family for run in self.ledger.unfinished() if "news" in _prompts(run))
-            await self.client.send("news", "shipped", key="order", by="eve")
+            await self.client.send("news", f"shipped {asked.id}", key="order", by="eve")
             return "client.send"
         if asked.prompt == "note":
-            await execution.send("note", "hello", by="eve")
+            await execution.send("note", f"hello {asked.id}", by="eve")
             return "run.send"
         value = f"call {self.world.new_number()}"
         for is_repeated in (False, True):

@@ -11,6 +11,7 @@ from typing import Any
 
 from osprotocol import ApprovalConfig, Context, Saga, Workflow
 from osprotocol.errors import ChildFailedError, InputExpiredError
+from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
 from tests.lab.sim.crossings.rules import TASKS
@@ -180,6 +181,13 @@ class Chapter:
         await self._ctx.step(self._steps[work["step"]], argument_of(work) | _facts_of_block(work))
         self._note_result(work, work["label"])
 
+    async def _sequence(self, work: Work) -> None:
+        for inner in work["inner"]:
+            await self._do(inner)
+
+    async def _race(self, work: Work) -> None:
+        await self._ctx.first(*map(self._do, work["inner"]))
+
     async def _raise(self, work: Work) -> None:
         raise ConnectionError(work["label"])
 
@@ -205,8 +213,7 @@ class Chapter:
         async with self._ctx.saga() as saga:
             block = self._blocks[work["label"]] = _Block(saga)
             try:
-                for inner in work["inner"]:
-                    await self._do(inner)
+                await self._sequence(work)
             except (Exception, asyncio.CancelledError):
                 self._sagas.due |= block.undos
                 raise
@@ -273,7 +280,10 @@ class Chapter:
         await self._ctx.wait_for_input(f"count {work['label']}", int, **request_options(work["options"]))
 
     async def _wait_for_message(self, work: Work) -> None:
-        await self._ctx.wait_for_message("news" if "key" in work["options"] else "note", str, **work["options"])
+        name = "news" if "key" in work["options"] else "note"
+        message = await self._ctx.wait_for_message(name, str, **work["options"])
+        if "block" in work:
+            self._ledger.report(undos.lost_message(self._ledger.books.runs[self._ctx.id], message))
 
     async def _wait_for_call(self, work: Work) -> None:
         call = await self._ctx.wait_for_call("add", str, **work["options"])

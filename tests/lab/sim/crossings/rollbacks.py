@@ -8,7 +8,8 @@ from functools import partial
 from typing import Any
 
 from osprotocol import Cancel, Retry, Timeout
-from osprotocol.errors import EngineError, RunError
+from osprotocol.errors import EngineError, InvalidTransitionError, RunError
+from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.features import FEATURES, with_needs
 from tests.lab.sim.crossings.office import Office
@@ -39,9 +40,9 @@ class Rollbacks(Crossing):
         super().__init__(f"rollbacks {number}", _features_of(number))
 
     def _plan_starts(self) -> None:
-        blocks = Blocks(self._chance, 0.85)
+        blocks = Blocks(self._chance, self._chance.choice((0.5, 0.85)))
         for program in draw_programs(self._draw, _RUNS):
-            work = blocks.around(program)
+            work = blocks.around(blocks.with_branches(program) if self._chance.random() < 0.6 else program)
             work[0]["is_free"] = self._chance.random() < 0.8
             start = partial(Office.start, name="sim.letter", work=work, options=self._start_options(), features=[])
             self._jobs.append(partial(self._start, start, 150, False))
@@ -83,7 +84,7 @@ class Rollbacks(Crossing):
                 await office.nap(10, 500)
                 await execution.resume(by="olaf")
             case "gate":
-                office.spawn(execution.wait_for_approval("gate of a block", on_reject="cancel"))
+                office.spawn(execution.wait_for_approval(f"gate {self.world.new_number()}", on_reject="cancel"))
                 gate = await office.find(lambda: (asked for asked in run.open_requests if asked.is_gate))
                 await office.nap(0, 250)
                 await execution.reject("no", request_id=gate.id, by="bob")
@@ -104,5 +105,12 @@ class Rollbacks(Crossing):
             run = await office.find(lambda: filter(is_due, self.ledger.books.runs.values()))
             tried.add(run)
             with suppress(EngineError, RunError):
-                await (await office.handle(run)).retry(by="olaf")
-                self.world.mark(f"a {run.status} run was retried after a rollback", "saga.rolled-back" in run.seen)
+                await self._retry(run, office)
+
+    async def _retry(self, run: Run, office: Office) -> None:
+        try:
+            await (await office.handle(run)).retry(by="olaf")
+        except InvalidTransitionError as error:
+            self.ledger.report(undos.needless_rejection(self.ledger, run, error))
+        else:
+            self.world.mark(f"a {run.status} run was retried after a rollback", "saga.rolled-back" in run.seen)

@@ -178,11 +178,17 @@ def may_be_forced(ledger: Ledger, run: Run) -> bool:
     return any(above.id in ledger.forced or not _policy_of(ledger, above).graceful for above in run.ancestry)
 
 
+def _may_skip_cleanup(ledger: Ledger, run: Run) -> bool:
+    """After a timeout that fails a run, only the undos of its sagas run, even if a cancel follows."""
+    runs_only_undos = run.sagas.has_timed_out and _policy_of(ledger, run).on_timeout == "fail"
+    return runs_only_undos or may_be_forced(ledger, run)
+
+
 def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
     """A cleanup that a cancelled run has reached finishes, or the run's log has an error, unless it was forced."""
     for run in ledger.runs():
         unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone)
-        if run.status == "cancelled" and unfinished and not may_be_forced(ledger, run):
+        if run.status == "cancelled" and unfinished and not _may_skip_cleanup(ledger, run):
             ledger.world.mark("a cleanup did not finish")
             if not any("cleanup" in message for (message,) in ledger.world.rows(_ERRORS, run.id)):
                 yield f"{run} did not finish its cleanup {unfinished}, and its log has no error"
@@ -191,7 +197,7 @@ def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
 def _skipped_cleanup(ledger: Ledger, run: Run) -> str | None:
     if "charge" not in run.done or not run.begun["charge"] or run.begun["refund"] or run.has_left:
         return None
-    if may_be_forced(ledger, run):
+    if _may_skip_cleanup(ledger, run):
         return None
     if run.is_cancelling or "run.timed-out" in run.seen:
         # The time for a cleanup counts from the last claim, and stands still while the run asks.

@@ -41,6 +41,7 @@ class Sagas:
         kept: those of the outermost blocks that it has left normally.
         skipped: those that a person has given up.
         undone: the steps of rolled-back blocks that have not begun again since.
+        message: the last that the code has received in a block.
         has_stopped_waiting: a person has let undos begin beside the work of their block.
     """
 
@@ -50,7 +51,9 @@ class Sagas:
     skipped: set[str] = field(default_factory=set)
     undone: set[str] = field(default_factory=set)
     key_by_undo: dict[str, str] = field(default_factory=dict)
+    key_by_step: dict[str, str] = field(default_factory=dict)
     position_by_key: dict[str, str] = field(default_factory=dict)
+    message: str | None = None
     has_timed_out: bool = False
     has_stopped_waiting: bool = False
 
@@ -59,9 +62,13 @@ class Sagas:
         """The undos that have to run before the attempt ends."""
         return [undo for undo in self.owed if undo not in self.kept]
 
-    def inherited(self) -> Sagas:
+    def inherited(self, *, is_retry: bool) -> Sagas:
         """Return what a retry or fork begins with."""
-        return Sagas(kept=self.kept | self.skipped, undone=set(self.undone))
+        sagas = Sagas(kept=self.kept | self.skipped, undone=set(self.undone))
+        if is_retry:
+            sagas.key_by_step = dict(self.key_by_step)
+            sagas.message = self.message
+        return sagas
 
 
 @dataclass(eq=False)
@@ -173,7 +180,7 @@ class Books:
         run.started_in = self.runs.get(state.started_in or "")
         run.position = state.position
         if source is not None:
-            run.sagas = source.sagas.inherited()
+            run.sagas = source.sagas.inherited(is_retry=run.origin == "retry")
         self.runs[run.id] = run
         return run
 

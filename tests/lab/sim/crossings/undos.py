@@ -60,11 +60,22 @@ def wrong_effect(ledger: Ledger, effect: Effect, work: dict[str, Any]) -> Iterat
     for follower in work.get("before", ()):
         if follower in run.done:
             yield f"effect {label} of {run} began after the step {follower}, which follows its block"
-    if "undo" in work and work["undo"]["label"] not in run.sagas.owed:
-        yield f"effect {label} of {run} began before its undo was committed"
+    if "undo" in work:
+        yield from _uncovered_step(ledger, effect, work["undo"]["label"])
     if label.startswith("undo-"):
         yield from _wrong_undo(effect)
         yield from _early_undo(ledger, effect)
+
+
+def _uncovered_step(ledger: Ledger, effect: Effect, undo: str) -> Iterator[str]:
+    """A step begins after its undo is committed, and gets a new key only after a rollback."""
+    run, label = effect.run, effect.label
+    if undo not in run.sagas.owed:
+        yield f"effect {label} of {run} began before its undo was committed"
+    earlier_key = run.sagas.key_by_step.get(label, effect.key)
+    run.sagas.key_by_step[label] = effect.key
+    if earlier_key != effect.key and earlier_key not in ledger.books.undone_keys:
+        yield f"effect {label} of {run} has a new key, although {earlier_key} was not undone"
 
 
 def _wrong_undo(effect: Effect) -> Iterator[str]:
@@ -133,9 +144,7 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         case "request.completed" if asked is not None and asked.reason == "undo":
             _enter_answer(ledger, asked, data["action"])
         case "saga.rolling-back":
-            ledger.world.mark(f"rollback: {data['cause']}")
-            block = _block_of(event.position)
-            sagas.kept -= {undo for undo, owner in sagas.owed.items() if _is_within(owner, block)}
+            _enter_rollback(ledger, run, _block_of(event.position), data["cause"])
         case "saga.rolled-back":
             _enter_undone(ledger, run, _block_of(event.position))
         case "run.timed-out":
@@ -149,6 +158,14 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         for child in ledger.books.runs.values():
             if child.parent is run:
                 child.position = None
+
+
+def _enter_rollback(ledger: Ledger, run: Run, block: str, cause: str) -> None:
+    ledger.world.mark(f"rollback: {cause}")
+    owed = {undo for undo, owner in run.sagas.owed.items() if _is_within(owner, block)}
+    run.sagas.kept -= owed
+    if cause == "stop":  # it may arrive at the end of the body, where the code cannot see it
+        run.sagas.due |= owed
 
 
 def _enter_answer(ledger: Ledger, asked: Asked, action: str) -> None:
@@ -196,6 +213,25 @@ def wrong_successor(run: Run) -> str | None:
         return None
     abandoned = [*run.source.sagas.left, *sorted(run.source.sagas.skipped)]
     return f"{run} retries {run.source}, which never ran {abandoned}" if abandoned else None
+
+
+def needless_rejection(ledger: Ledger, run: Run, error: Exception) -> str | None:
+    """A rollback is no obstacle to a retry, unless force or a person has left something of it out."""
+    relatives = [other for other in ledger.runs() if other.ancestry[-1] in run.lineage]
+    if run.seen.keys() & {"run.retried", "run.forked"} or any(other.cleanups for other in relatives):
+        return None
+    if any(other.sagas.skipped or rules.may_be_forced(ledger, other) or not other.is_final for other in relatives):
+        return None
+    return f"{run} has left out no undo, and yet: {error}"
+
+
+def lost_message(run: Run, message: str) -> str | None:
+    """A block that begins again gets its message again. If the program has several waits, another one may get it."""
+    earlier, run.sagas.message = run.sagas.message, message
+    waits = str(run.inputs[0]).count("'wait_for_message'")
+    if waits == 1 and earlier not in (None, message):
+        return f"a block of {run} got the message {message!r} in place of {earlier!r}"
+    return None
 
 
 def unlisted_undos(ledger: Ledger) -> Iterator[str]:
