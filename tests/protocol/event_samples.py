@@ -42,6 +42,8 @@ _QUESTION = {
 }
 _NEW, _CHILD = {"runId": "the new run"}, {"runId": "the child run"}
 _KEY = {"idempotencyKey": "of the step, if it is not derived from its position"}
+_THREAD = {"thread": "identifies the thread", "step": "name of the step", "worker": "the worker that has the thread"}
+_THREAD_DATA = {"thread": "7:1", "step": "charge", "worker": 7}
 _SPENT = {"usd, tokens": "what was spent"}
 _BEGAN = {"startedAt": "start of the last try"}
 _TITLE = {"title": "of the step, from `@step(title=...)`"}
@@ -432,6 +434,12 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"skipped": "names of the undos that a person skipped"},
             {"key": "3.2.4", "name": "saga", "data": {"skipped": []}},
         ),
+        "saga.thread-abandoned": Sample(
+            "A step in a block was given up, and undos wait for its thread. `name` is its key, or its child run's.",
+            _THREAD,
+            {"name": "3.1.2", "data": _THREAD_DATA},
+        ),
+        "saga.thread-ended": Sample("That thread ended.", _THREAD, {"name": "3.1.2", "data": _THREAD_DATA}),
     },
     "Chapters": {
         "run.continued": Sample(

@@ -139,6 +139,8 @@ def _hold(transaction: Transaction, key: int, marker: Period, doubt: str) -> Non
         f"This database is a backup of {source}, made {at}. {doubt}. "
         f"Answer 'retry' to continue the run ({_prices.CONTINUE}), or cancel it."
     )
+    if transaction.state(key).saga is not None:
+        prompt += f" A cancel runs the undos of its saga, even if the original has finished; {_prices.FORCE_IN_SAGA}."
     payload = encode({"reason": RESTORED, "backupOf": source, "backupAt": at})
     seen = shown_digest(prompt, payload)
     transaction.apply(

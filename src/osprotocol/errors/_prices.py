@@ -21,4 +21,4 @@ ACCEPT_AFTER_CRASH: Final = (
 CONTINUE: Final = "steps without a recorded result then run, even if they have run before"
 BACKFILL: Final = "a backfill uses today's rule, so it repeats periods that ran at other times under an earlier one"
 FORCE_IN_SAGA: Final = "force skips all remaining undos, and the run cannot be retried"
-RETRY_SAGA: Final = "a retry executes a saga that the failure rolled back from its beginning, with new idempotency keys"
+RETRY_SAGA: Final = "if the failure has rolled a saga back, a retry repeats its whole block, with new idempotency keys"

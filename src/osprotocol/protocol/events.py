@@ -27,6 +27,7 @@ EventType = Literal[
     "request.opened", "request.changed", "request.voted", "request.delegated", "request.escalated", "request.closed",
     "request.reopened", "request.completed",
     "saga.started", "saga.undo-registered", "saga.completed", "saga.rolling-back", "saga.rolled-back",
+    "saga.thread-abandoned", "saga.thread-ended",
     "record.accepted", "patch.taken", "callback.error", "state.published", "call.answered",
 ]  # fmt: skip
 """What can happen to a run. A newer server may know more."""

@@ -1,7 +1,9 @@
 """Rollbacks in the terminal, and in scripts."""
 
 import runpy
+from contextlib import closing
 
+import apsw
 import pytest
 
 import osprotocol
@@ -93,3 +95,16 @@ def test_a_script_names_a_child_whose_rollback_needs_a_person(outage, caplog):
     with pytest.raises(RunCancelledError):
         osprotocol.run(runpy.run_path("shop.py")["basket"])
     assert "needs a person or another worker; see: osp show" in caplog.text
+
+
+def test_a_restored_saga_says_what_a_cancel_would_undo(osp, asking):
+    osp("backup", "copy.db")
+    osp("--db", "copy.db", "run", "shop.py:order", "--no-wait", "--key", "a")
+    assert "A cancel runs the undos" in osp("--db", "copy.db", "inbox", "--kind", "attention", "--json").out
+
+
+def test_force_ends_a_saga_whose_journal_is_damaged(osp, asking):
+    with closing(apsw.Connection(".osp/runs.db")) as file:
+        file.execute("UPDATE journal SET value = 'x' WHERE type = 'saga.undo-registered'")
+    osp("cancel", asking, "--force")
+    assert "too damaged to list the skipped undos" in osp("logs", asking).out

@@ -217,3 +217,20 @@ async def test_pages_of_steps_agree_with_the_whole_list(client):
         found += page.items
         cursor = page.next_cursor
     assert found == await run.steps()
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+@connected
+async def test_a_completed_saga_that_a_retry_reuses_shows_no_undos(client, by_hand):
+    async def code(ctx):
+        try:
+            await fail(ctx)
+        finally:
+            await order(lambda ctx: ctx.step(note, "ship"))(ctx)
+
+    run = await start(client, code, retry=None if by_hand else Retry(1, delay_ms=0))
+    await run.wait()
+    if by_hand:
+        run = await run.retry()
+        await run.wait()
+    assert {step.kind for step in await run.steps()} == {"step"}

@@ -229,7 +229,7 @@ class Follower:
             by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
             return self._command(f"approve {request.id}{by}") + f"  (or: reject {request.id}{by})"
         if is_about_undo(request.kind, request.payload):
-            return self._command(f"respond {request.id} retry") + f"  (or skip, whose price is in: show {request.id})"
+            return self._command(f"respond {request.id} retry") + f"  (or skip; first see: show {request.id})"
         return self._command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")
 
     async def _prompt_user(self, request: Request) -> bool:
