@@ -143,10 +143,17 @@ def test_an_offered_saga_keeps_its_branch():
     assert [history.saga_branch_at(position) for position in ("1", "2")] == [3, 1]
 
 
-def test_an_offered_saga_that_rolls_back_leaves_nothing_to_reuse():
+@pytest.mark.parametrize("at", ["2", "3"])
+def test_an_offered_saga_that_rolls_back_leaves_nothing_to_reuse(at):
     first = retried([failed("1"), *done("2")], "1")
-    history = history_of(retried([*first, completed("1"), *begun("2")[:2], *rollback("2")], "2"))
-    assert (len(history.reusable), history.saga_branch_at("2")) == (0, 3)
+    history = history_of(retried([*first, completed("1", "ship"), *begun(at)[:2], *rollback(at)], at))
+    assert (len(history.reusable), history.saga_branch_at(at)) == (0, 3)
+
+
+def test_a_discarded_saga_spares_the_work_of_a_gather_that_had_its_position():
+    first = retried([failed("1"), completed("2.1.1", "mail")], "1")
+    history = history_of(retried([*first, completed("1", "ship"), *undone("2")], "2"))
+    assert [record.name for record in history.reusable] == ["mail"]
 
 
 def test_the_keys_of_a_discarded_saga_are_spent():

@@ -21,7 +21,7 @@ MARKERS = {
     "osprotocol call 1f0c": m.ToolCall("1f0c"),
     "osprotocol call 1f0c 3": m.ToolCall("1f0c", 3),
     "osprotocol discarded 3": m.DiscardedSaga(3),
-    "osprotocol offered": m.OfferedSaga(),
+    "osprotocol offered 1": m.OfferedSaga(1),
     "osprotocol undone": m.UndoneCall(),
     "osprotocol repeats 2.1.2": m.RepeatedCall("2.1.2"),
 }

@@ -7,12 +7,19 @@ from copy import copy
 from types import MappingProxyType
 
 from osprotocol._lifecycle import saga_records
-from osprotocol._lifecycle.positions import behind, furthest, group_of, host_of, is_past
+from osprotocol._lifecycle.positions import behind, furthest, host_of, is_past
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.interruptions import Crash
 from osprotocol._runtime.replay.marker_index import MarkerIndex
 from osprotocol._runtime.replay.records import Recorded, ReusableRecords
-from osprotocol._runtime.replay.saga_blocks import Block, block_of, blocks_in, is_in_rollback, rolled_back
+from osprotocol._runtime.replay.saga_blocks import (
+    Block,
+    block_of,
+    blocks_in,
+    is_in_rollback,
+    rolled_back,
+    undos_by_block,
+)
 from osprotocol._runtime.replay.summaries import Accepts, DeliveredCancel, EventCounts, TimerShifts
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import (
@@ -25,9 +32,9 @@ from osprotocol._runtime.stored.markers import (
     parse_marker,
 )
 from osprotocol._runtime.subjects import TwinIndex, index_twins
-from osprotocol._values.json import decode
+from osprotocol._values.json import decode, encode
 
-_OUTLAST_SAGAS = DiscardedSaga, UndoneCall
+_OUTLAST_SAGAS = DiscardedSaga, OfferedSaga, UndoneCall
 
 
 class History:
@@ -123,8 +130,7 @@ class History:
 
     def saga_branch_at(self, position: str) -> int:
         """Return the number of the body of a block that has no record at its position."""
-        offered = self.markers.value_of(position, OfferedSaga())
-        return self.markers.next_saga_branch if offered is None else int(offered)
+        return self.markers.saga_branch_at(position)
 
     def has_spent_key(self, position: str) -> bool:
         """Return whether another step, or an undo, may have had the idempotency key that derives from a position."""
@@ -259,6 +265,7 @@ class History:
                 del self.interrupted[position]
         if blocks := self.saga_blocks():
             self._discard_sagas(blocks, blocks.keys() & forgotten)
+            self._offer_sagas(blocks, set(offered or ()))
         for position in (*forgotten, *(offered or ())):
             self._displace(position)
             if position in self.late:
@@ -271,33 +278,47 @@ class History:
 
     def _discard_sagas(self, blocks: dict[str, Block], discarded: Set[str]) -> None:
         """Drop all that these blocks have recorded, so that no call gets a result or a key of work that was undone."""
+        if not discarded:
+            return
 
         def is_inside(position: str) -> bool:
             return block_of(position, discarded) is not None
 
-        self._drop_leftovers(is_inside)
+        self._drop_leftovers_undone_by(set().union(*undos_by_block(self.recorded, discarded).values()))
+        for position, step in self.interrupted.items():
+            if step.key is not None and is_inside(position):
+                self.undone.take(position, "step", step.name, step.digest)  # it had the key of that earlier call
         for by_position in (self.recorded, self.interrupted, self.late, self.answered):
             for position in list(filter(is_inside, by_position)):
                 del by_position[position]
-        earlier = self.markers.stored
-        self.markers = MarkerIndex()
-        for (position, name), value in earlier.items():
-            # A marker at the position of a block is about the code around it, or about the whole run.
-            if not is_inside(group_of(position)) or isinstance(parse_marker(name), _OUTLAST_SAGAS):
-                self.markers.add(position, name, value)
         for position in filter(is_inside, blocks):
-            self.markers.discard(position, OfferedSaga())
             self.note_patch(position, DiscardedSaga(blocks[position].branch).name)
+        earlier = self.markers
+        self.markers = MarkerIndex()
+        for (position, name), value in earlier.stored.items():
+            is_of_block = is_inside(position) and earlier.is_discarded(position)
+            if not is_of_block or isinstance(parse_marker(name), _OUTLAST_SAGAS):
+                self.markers.add(position, name, value)
 
-    def _drop_leftovers(self, is_inside: Callable[[str], bool]) -> None:
-        """Drop what earlier attempts have left inside some sagas, and the keys that their interrupted steps took."""
+    def _drop_leftovers_undone_by(self, undos: Set[str]) -> None:
+        """Drop the rest of each offered saga that began again, at any position, and has run one of its undos."""
+        bodies = tuple(
+            saga_records.body_prefix(position, marker.branch)
+            for position, marker in self.markers.of(OfferedSaga)
+            if not undos.isdisjoint(decode(self.markers.value_of(position, marker)))
+        )
         for pool in (self.reusable, self.undone):
             for record in pool:
-                if is_inside(group_of(record.position)):
+                if record.position.startswith(bodies):
                     pool.remove(record)
-        for position, step in self.interrupted.items():
-            if step.key is not None and is_inside(position):
-                self.undone.take(position, "step", step.name, step.digest)
+
+    def _offer_sagas(self, blocks: dict[str, Block], offered: Set[str]) -> None:
+        """Note the completed sagas whose ends lose their positions."""
+        reopened = [
+            position for position, block in blocks.items() if block.completed and block.completed.position in offered
+        ]
+        for position, undos in undos_by_block(self.recorded, reopened).items():
+            self.note_patch(position, OfferedSaga(blocks[position].branch).name, encode(sorted(undos)))
 
     def _forget(self, position: str, *, keeps_answer: bool) -> None:
         self.markers.discard(position, UnreadAnswer())
@@ -316,10 +337,8 @@ class History:
         known = self.recorded.pop(position, None)
         if known is None:
             return
-        if known.begins_saga:  # with the same branch, its requests and random values are the same
-            self.note_patch(position, OfferedSaga.name, str(Block(known.last).branch))
         if known.kind == saga_records.SAGA:
-            return
+            return  # the code records it anew
         if known.was_withdrawn_in_doubt:
             known.completed = None  # so that a person is asked
         self.reusable.add(known)

@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.positions import groups_around, parts
-from osprotocol._runtime.stored.markers import Cleanup, DiscardedSaga, Marker, parse_marker
+from osprotocol._runtime.stored.markers import Cleanup, DiscardedSaga, Marker, OfferedSaga, parse_marker
 
 M = TypeVar("M", bound=Marker)
 _BRANCHES_PER_SAGA = 2
@@ -19,15 +19,15 @@ class MarkerIndex:
     Attributes:
         stored: their values by position and name, so that a retry also copies those that this release does not know.
         discarded: by the position of a saga, the branches of its bodies that retries have discarded.
-        next_saga_branch: is above all of those, so that a saga gets new positions even if an edit has moved it.
     """
 
-    __slots__ = ("_around_cleanups", "_cancelled_at_by_branch", "discarded", "next_saga_branch", "stored")
+    __slots__ = ("_around_cleanups", "_cancelled_at_by_branch", "_next_saga_branch", "_offered", "discarded", "stored")
 
     def __init__(self) -> None:
         self.stored: dict[tuple[str, str], str | None] = {}
         self.discarded: dict[str, dict[int, None]] = {}
-        self.next_saga_branch: int = saga_records.FIRST_BRANCH
+        self._next_saga_branch: int = saga_records.FIRST_BRANCH
+        self._offered: dict[str, int] = {}
         self._cancelled_at_by_branch: dict[str, int] = {}
         self._around_cleanups: dict[str, None] = {}
 
@@ -41,7 +41,9 @@ class MarkerIndex:
             self._around_cleanups |= dict.fromkeys((position, *groups_around(position)))
         elif isinstance(marker := parse_marker(name), DiscardedSaga):
             self.discarded.setdefault(position, {})[marker.branch] = None
-            self.next_saga_branch = max(self.next_saga_branch, marker.branch + _BRANCHES_PER_SAGA)
+            self._next_saga_branch = max(self._next_saga_branch, marker.branch + _BRANCHES_PER_SAGA)
+        elif isinstance(marker, OfferedSaga):
+            self._offered[position] = max(marker.branch, self._offered.get(position, 0))
 
     def discard(self, position: str, marker: Marker) -> None:
         """Remove a marker, if it is there."""
@@ -60,6 +62,17 @@ class MarkerIndex:
         for position, name in self.stored:
             if isinstance(marker := parse_marker(name), kind):
                 yield position, marker
+
+    def saga_branch_at(self, position: str) -> int:
+        """Return the branch for a new body at a position.
+
+        That of an offered saga keeps its requests and random values. Any other is above all discarded ones, so that
+        its keys are new even if an edit has moved the saga.
+        """
+        offered = self._offered.get(position)
+        if offered is None or offered in self.discarded.get(position, ()):
+            return self._next_saga_branch
+        return offered
 
     def is_discarded(self, position: str) -> bool:
         """Return whether a position was inside a saga that a retry has discarded."""

@@ -88,6 +88,16 @@ def is_in_rollback(position: str, blocks: Mapping[str, Block]) -> bool:
     return group in blocks and position.startswith(saga_records.rollback_prefix(group, blocks[group].branch))
 
 
+def undos_by_block(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str, set[str]]:
+    """Return the undos that were registered inside each block, as their names and the digests of their arguments."""
+    found: dict[str, set[str]] = {block: set() for block in blocks}
+    for position, record in recorded.items():
+        if record.last.type == saga_records.UNDO_REGISTERED:
+            for block in filter(found.__contains__, groups_around(position)):
+                found[block].add(f"{record.name} {record.fingerprint.arguments}")
+    return found
+
+
 def last_registrations(recorded: Mapping[str, Recorded], blocks: Collection[str]) -> dict[str | None, int]:
     """Return, for each outermost block that has undos, the number of the record of its newest."""
     return {

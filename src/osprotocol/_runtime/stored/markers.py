@@ -143,9 +143,13 @@ class DiscardedSaga:
 
 @dataclass(frozen=True)
 class OfferedSaga:
-    """A retry may reuse the work of the completed saga that was here. Its value is the branch of that body."""
+    """A retry may reuse the completed saga here, whose body had this `branch`. Its value lists its undos."""
 
-    name: ClassVar[str] = "osprotocol offered"
+    branch: int
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol offered {self.branch}"
 
 
 @dataclass(frozen=True)
@@ -205,7 +209,6 @@ _WITHOUT_FIELDS: tuple[Marker, ...] = (
     CountedDraws(),
     UnreadAnswer(),
     FirstStep(),
-    OfferedSaga(),
     UndoneCall(),
 )
 _BY_NAME = {marker.name: marker for marker in _WITHOUT_FIELDS}
@@ -244,6 +247,8 @@ def parse_marker(name: str) -> Marker | None:
             return ToolCall(digest, int(number))
         case ["discarded", branch] if branch.isdecimal():
             return DiscardedSaga(int(branch))
+        case ["offered", branch] if branch.isdecimal():
+            return OfferedSaga(int(branch))
         case ["repeats", earlier]:
             return RepeatedCall(earlier)
         case _:
