@@ -68,8 +68,8 @@ class StepCall(DescribedStep):
     def label(self, recorded: Recorded | None) -> None:
         """Set the key, digest and title for its records. A step that was begun before keeps its own."""
         history, definition = self.attempt.history, self.definition
-        may_have_other_key = recorded is not None or history.undone.by_id or history.displaced
-        if may_have_other_key or history.markers.discarded:
+        may_have_other_key = recorded is not None or history.displaced or history.markers.discarded
+        if may_have_other_key:
             self._take_key(recorded)
         if recorded is not None and recorded.is_interrupted:
             self._warn_of_other_arguments(recorded)

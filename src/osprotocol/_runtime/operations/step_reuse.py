@@ -56,8 +56,9 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
 def _may_have_moved(attempt: Attempt) -> bool:
     """Return whether a record has lost its position in a retry, or stands for a changed call."""
     history = attempt.history
-    has_past = history.recorded or history.retry_event  # else the attempt needs no matcher
-    return history.has_leftovers or bool(has_past and attempt.matcher.lent)
+    if history.recorded or history.retry_event:  # else the attempt needs no matcher
+        return history.has_leftovers or bool(attempt.matcher.lent)
+    return history.has_leftovers
 
 
 async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
