@@ -16,6 +16,7 @@ from typing import Any, ClassVar, Protocol, TypeVar, cast
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
+from osprotocol._lifecycle.saga_records import STARTED
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
@@ -23,12 +24,13 @@ from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records
 from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.attention import stop_for, untried_codes
-from osprotocol._runtime.core.branches import Branch, hosted_code
+from osprotocol._runtime.core.branches import Branch, HostedCode, hosted_code
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, abandoned, drive
 from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.host_ends import HostEnds
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.process_pool import StepProcesses
@@ -140,11 +142,13 @@ class Attempt:
         assumed: the patches that a rehearsal takes without a record.
         task_result: the JSON and the value that a task's step returned, if its run can store the same JSON.
         sagas: None until its code calls `ctx.saga`.
+        host_ends: None until it replays a `ctx.host` of a run with sagas.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
     assumed: frozenset[str] = frozenset()
     task_result: tuple[bytes, Any] | None = None
+    host_ends: HostEnds | None = None
     _claim: ClassVar[type[Claim]] = Claim
     _buffer: ClassVar[type[WriteBuffer]] = WriteBuffer
 
@@ -378,7 +382,15 @@ class Attempt:
         else:
             self._on_idle()
 
+    def expect_end_of(self, hosted: HostedCode, position: str) -> None:
+        """Keep the replay of a run with sagas from overtaking the end of hosted code."""
+        if self.history.counts[STARTED] and not self.cursor.is_over:
+            self.host_ends = self.host_ends or HostEnds(self.cursor)
+            self.host_ends.add(hosted, position)
+
     def _replay_next(self) -> None:
+        if self.host_ends is not None and self.host_ends.is_any_late:
+            return
         cursor, scheduler = self.cursor, self.scheduler
         position = cursor.next_position
         if position == CANCEL:

@@ -102,6 +102,7 @@ class Hosted:
         if self._outer is not None:
             self._outer.tasks.discard(task)
         self._branch.host(self)
+        self.attempt.expect_end_of(self, self._position)
         self._note_activity()
         try:
             with tracing_tasks(self.attempt.worker.loop):
@@ -111,6 +112,8 @@ class Hosted:
         finally:
             self.is_over = True
             self._branch.host(None)
+            if self.attempt.host_ends is not None:
+                self.attempt.host_ends.remove(self)
             for outcome in self._unclaimed:
                 outcome.cancel()
             self._mark_idle()
