@@ -49,7 +49,8 @@ def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
     history = attempt.history
     if not history.recorded or history.markers.has_cleanup_in(group.position):
         return True
-    cause = attempt.cursor.last_delivered
+    # A retry's copies look as old as that, and it has dropped the cleanups of the sagas that it begins again.
+    cause = attempt.cursor.last_delivered if attempt.sagas is None else None
     is_own = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
     is_old = cause is not None and is_own and cause.format < STABLE_REPLAY and not attempt.journal.has_new_outcome
     return not (is_old or history.has_passed(after(group.position)))

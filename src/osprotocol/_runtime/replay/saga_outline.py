@@ -89,19 +89,25 @@ class SagaOutline:
         return any(record.is_denied or (record.failure or {}).get("terminal") for record in reasons)
 
     def settled(self, failures: Iterable[str]) -> set[str]:
-        """Return the failures after which a completed saga has registered undos.
+        """Return the failures after which a completed saga has registered undos, or was followed by other work.
 
-        Repeating one would reopen the saga without these undos, although the work that they cover is done.
+        Repeating one would reopen the saga without these undos, although the work that they cover is done. Or it could
+        roll back after all, beneath work that relies on it.
         """
         if not self._blocks:
             return set()
         recorded = self.history.recorded
         newest = last_registrations(recorded, self._blocks)
-        return {
-            position
-            for position in failures
-            if newest.get(block_of(position, self._blocks), 0) > recorded[position].last.number
-        }
+        reached = furthest(recorded)
+        found = set()
+        for position in failures:
+            block = block_of(position, self._blocks)
+            if block is None:
+                continue
+            is_relied_on = self._blocks[block].completed is not None and is_past(reached, after(block))
+            if is_relied_on or newest.get(block, 0) > recorded[position].last.number:
+                found.add(position)
+        return found
 
     def interrupted(self) -> list[str]:
         """Return the blocks whose rollback a cancel or the run's timeout has caused. No replay would get there."""
