@@ -185,6 +185,10 @@ class Attempt:
         if definition.result.annotation == self.claim.workflow.output.annotation:
             self.task_result = outcome
 
+    def begin_sagas(self, sagas: Sagas) -> None:
+        """Set `sagas`."""
+        self.sagas = sagas
+
     def local(self, kind: type[T]) -> T:
         """Return this attempt's instance of a class in which an operation or an adapter keeps its own state."""
         return cast(T, self._locals[kind] if kind in self._locals else self._locals.setdefault(kind, kind()))

@@ -28,9 +28,11 @@ LEFT_OPEN = "was not left by the code that entered it; use 'async with', and do 
 
 def supervisor_of(attempt: Attempt) -> Supervisor:
     """Return the supervisor of an attempt, which has none until it needs one."""
-    if not isinstance(attempt.sagas, Supervisor):
-        attempt.sagas = Supervisor(attempt)
-    return attempt.sagas
+    if isinstance(attempt.sagas, Supervisor):
+        return attempt.sagas
+    supervisor = Supervisor(attempt)
+    attempt.begin_sagas(supervisor)
+    return supervisor
 
 
 class Supervisor:
@@ -49,7 +51,7 @@ class Supervisor:
         self._has_seen_cancel = False
         self._cleanup_since: int | None = None
         self._alarm: Timer | None = None
-        self.halted_by: Cause | None = None
+        self._halted_by: Cause | None = None
         self.new_orders = itertools.count(attempt.claim.state.event + 1)
 
     # ------------------------------------------------------------------- blocks
@@ -84,7 +86,7 @@ class Supervisor:
     def complete(self, block: Block) -> None:
         """Note that a block has ended normally. The one around it takes over its undos."""
         if block.outer is not None:
-            block.outer.undos += block.undos
+            block.outer.undos.extend(block.undos)
         self._close(block)
 
     def roll_back(self, block: Block, cause: Cause) -> Rollback:
@@ -102,7 +104,7 @@ class Supervisor:
 
     def _close(self, block: Block) -> None:
         del self._blocks[block.position]
-        if self.halted_by is None:  # halted code may still reach the end of its block
+        if self._halted_by is None:  # halted code may still reach the end of its block
             self._rollbacks.pop(block.position, None)
         if block.outer is not None:
             block.outer.inner.remove(block.position)
@@ -123,10 +125,10 @@ class Supervisor:
 
     def halt(self, cause: Cause) -> None:
         """Stop the code's steps, and let it start nothing more. `advance` then rolls its blocks back."""
-        if self.halted_by is not None:
+        if self._halted_by is not None:
             return
         attempt = self._attempt
-        self.halted_by = cause
+        self._halted_by = cause
         self._stop_cleanup_clock()
         attempt.gate.halt()
         step_by_ref = {step.ref: step for step in attempt.worker.running.of(attempt.claim.key)}
@@ -163,7 +165,7 @@ class Supervisor:
     def _advance_halt(self) -> bool:
         attempt = self._attempt
         # A replay delivers the recorded outcomes first, and the code may register further undos then.
-        if self.halted_by is None or attempt.scheduler.deliveries:
+        if self._halted_by is None or attempt.scheduler.deliveries:
             return False
         if not self._blocks:
             attempt.worker.end_halted(attempt)
@@ -171,7 +173,7 @@ class Supervisor:
         waiting = [block for position, block in self._blocks.items() if position not in self._rollbacks]
         for block in reversed(waiting):
             attempt.residence.activate()
-            attempt.journal.record(self.roll_back(block, self.halted_by).first_record())
+            attempt.journal.record(self.roll_back(block, self._halted_by).first_record())
         return bool(waiting)
 
     # --------------------------------------------------------- time for cleanup
@@ -183,7 +185,7 @@ class Supervisor:
             self._has_seen_cancel = True
             for rollback in self._rollbacks.values():
                 rollback.limit.start()
-        is_in_block = attempt.cancellation.is_delivered and self._blocks and self.halted_by is None
+        is_in_block = attempt.cancellation.is_delivered and self._blocks and self._halted_by is None
         if not is_in_block or self._rollbacks or attempt.claim.state.open_requests:
             self._stop_cleanup_clock()
             return
