@@ -43,7 +43,7 @@ _QUESTION = {
 _NEW, _CHILD = {"runId": "the new run"}, {"runId": "the child run"}
 _KEY = {"idempotencyKey": "of the step, if it is not derived from its position"}
 _THREAD = {"thread": "identifies the thread", "step": "name of the step", "worker": "the worker that has the thread"}
-_THREAD_DATA = {"thread": "7:1", "step": "charge", "worker": 7}
+_THREAD_DATA = {"thread": f"{RUN}:3.1.2:1:1", "step": "charge", "worker": 7}
 _SPENT = {"usd, tokens": "what was spent"}
 _BEGAN = {"startedAt": "start of the last try"}
 _TITLE = {"title": "of the step, from `@step(title=...)`"}

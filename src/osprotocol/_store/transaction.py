@@ -203,6 +203,7 @@ class Transaction(ABC):
     """The `failures` that are caused by the written data, and not by the state of the database."""
     is_dry = False
     """It only looks for the reads of an operation, which must then change nothing outside of it."""
+    _staged_logs: tuple[LogRow, ...] = ()
 
     def __init__(self, cache: Cache, now: int) -> None:
         self.now = now  # a bulk action advances it between its runs
@@ -217,7 +218,6 @@ class Transaction(ABC):
         # The changes of the current operation, to undo them if it is rejected.
         self._undo: list[tuple[Altered, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
-        self._staged_logs: tuple[LogRow, ...] = ()
         self._audit: list[AuditRecord] = []
         self._staged_audit: list[AuditRecord] = []
         self._replies: dict[str, tuple[str, str | None]] = {}
@@ -543,7 +543,7 @@ class Transaction(ABC):
                 self._has_large = True
         if decision.requests:
             self._stage_requests(decision.requests)
-        if state.ended_at is not None:
+        if not keeps_row and state.ended_at is not None:
             self._stage_skipped_undos(state, before)
 
     def _stage_skipped_undos(self, ended: RunState, before: RunState | None) -> None:

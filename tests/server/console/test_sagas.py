@@ -2,6 +2,7 @@
 
 import pytest
 
+from osprotocol._lifecycle import commands as c
 from tests.runtime.sagas.effects import done, fail, forget, order, outage, question, start
 from tests.server.console.pages.test_run_page import opened, text_of
 from tests.server.console.reading import send
@@ -51,3 +52,13 @@ async def test_a_program_answers_over_http(answer, effects):
         run, request = await asking(made)
         (await http.post(f"/api/v1/requests/{request.id}/respond", json={"value": answer})).raise_for_status()
         assert (await run.wait(), done) == ("failed", effects)
+
+
+async def test_a_token_for_one_workflow_does_not_learn_the_steps_of_a_child_from_its_threads():
+    async with world() as made:
+        run, _ = await asking(made)
+        await made.client._engine.execute(run.id, c.Note("saga.thread-abandoned", '{"step":"payroll"}', name="1.1.2"))
+        await made.add_token("limited", "operator", "operator", workflows=["sagas.order"])
+        async with made.http("limited") as http:
+            events = (await http.get(f"/api/v1/runs/{run.id}/events")).text
+        assert ("saga.thread-abandoned" in events, "payroll" in events) == (True, False)

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 from pydantic import BaseModel
 
 from osprotocol._engine.views.holds import runs_named_in
+from osprotocol._lifecycle.saga_records import THREAD_ABANDONED, THREAD_ENDED
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._text.status import HIDDEN_FAILURE, without_hidden_child
 from osprotocol.engine import Engine, EventHead
@@ -28,11 +29,14 @@ _NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
 _OF_STARTS: Final = ("step.started", "step.completed", "step.failed")
 """The events that record a `ctx.start`, among other steps."""
 _FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
+_OF_THREADS: Final = (THREAD_ABANDONED, THREAD_ENDED)
+"""These may name a step of any descendant."""
+_WITH_REFERENCES: Final = frozenset((*_FAILURES, *_OF_STARTS, *_OF_THREADS))
 
 
 def may_reference_other_runs(event_type: str) -> bool:
     """Return whether events of a type can contain data of another run."""
-    return event_type.startswith("child.") or event_type in _FAILURES or event_type in _OF_STARTS
+    return event_type.startswith("child.") or event_type in _WITH_REFERENCES
 
 
 class Scope:
@@ -119,6 +123,8 @@ class Scope:
     async def _name_and_data(
         self, kind: str, name: str | None, data: dict[str, Any]
     ) -> tuple[str | None, dict[str, Any]]:
+        if kind in _OF_THREADS:
+            return name, {}
         if kind in _OF_STARTS:
             return (START_STEP + OTHER_WORKFLOW, {}) if self._starts_hidden_run(name) else (name, data)
         if kind in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):
