@@ -178,6 +178,10 @@ class Branch:
         """Begin again as the branch whose first operation has that position."""
         self.prefix, self.count = position[:-1], 0
 
+    def return_position(self) -> None:
+        """Take back `next_position`, so that its next operation gets the same one."""
+        self.count -= 1
+
     def enter_block(self, prefix: str) -> None:
         """Give its next operations positions inside its newest one."""
         self.outside += ((self.prefix, self.count),)

@@ -92,7 +92,7 @@ class EmbeddedSaga(Saga):
         attempt.gate.update()  # the timeout may have passed since the last commit
         is_stopped = branch.is_stopped and not self._was_stopped
         if is_stopped or self._supervisor.is_being_undone(position) or not _ENDING.isdisjoint(attempt.gate.holds):
-            await ContextOperation(attempt, "ctx.saga", partial(Attempt.pass_boundary, durable=False))
+            await ContextOperation(attempt, "ctx.saga", _wait_at_edge)
 
     # -------------------------------------------------------------- registering
 
@@ -177,6 +177,15 @@ class EmbeddedSaga(Saga):
             return "cancel"
         is_stopped = isinstance(error, asyncio.CancelledError) and self._branch.is_cleaning_up
         return "stop" if is_stopped else "error"
+
+
+async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
+    """Wait at the edge's own position. A stop does not end a wait at a position that has an outcome."""
+    branch.next_position()
+    try:
+        await attempt.pass_boundary(branch, durable=False)
+    finally:
+        branch.return_position()
 
 
 def _misuse(call: Call, problem: str) -> InvalidOptionError:
