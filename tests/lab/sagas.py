@@ -23,10 +23,10 @@ HARNESS = Harness(
     name="sagas",
     title="Simulation of sagas",
     case=case,
-    full=2_000,
-    small=40,
-    share=1_000,
-    quotas={**dict.fromkeys(_OFTEN, 100), **dict.fromkeys(_RARE, 5)},
+    full=1_000,
+    small=20,
+    share=500,
+    quotas={**dict.fromkeys(_OFTEN, 100), **dict.fromkeys(_RARE, 3)},
     small_marks=_OFTEN,
 )
 

@@ -37,6 +37,9 @@ class Blocks:
         for branch in branches:
             if chance.random() < 0.25:
                 branch.insert(chance.randint(0, len(branch)), self._failure())
+            if chance.random() < 0.2:
+                hosted = self._work("host", inner=[self._step(), self._step()], options={})
+                branch.insert(chance.randint(0, len(branch)), hosted)
             if not depth and chance.random() < 0.15:
                 branch[:] = self.with_branches(branch, depth + 1)
         inner = [self._work("sequence", inner=branch) for branch in branches]

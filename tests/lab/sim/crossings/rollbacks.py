@@ -13,7 +13,7 @@ from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.features import FEATURES, with_needs
 from tests.lab.sim.crossings.office import Office
-from tests.lab.sim.crossings.operations import FINALLY, KINDS, draw_programs
+from tests.lab.sim.crossings.operations import FINALLY, KINDS, Work, draw_programs
 from tests.lab.sim.crossings.runs import Run
 from tests.lab.sim.crossings.story import Crossing
 
@@ -33,8 +33,18 @@ def _features_of(number: int) -> frozenset[str]:
     return with_needs([*_ALWAYS, *drawn, chance.choice(("ctx.gather", "ctx.first", "ctx.run"))], chance)
 
 
+def _drop_hosted_cleanups(program: list[Work], *, is_hosted: bool = False) -> None:
+    """These worlds stop many branches, and a stopped branch does not wait for the cleanup of each hosted task."""
+    for work in program:
+        if is_hosted:
+            work.pop("unlock_ms", None)
+        _drop_hosted_cleanups(work.get("inner", []), is_hosted=is_hosted or work["kind"] == "host")
+
+
 class Rollbacks(Crossing):
     """A crossing of `ctx.saga` with a few other features."""
+
+    _small_batches = ()
 
     def __init__(self, number: int) -> None:
         super().__init__(f"rollbacks {number}", _features_of(number))
@@ -42,6 +52,7 @@ class Rollbacks(Crossing):
     def _plan_starts(self) -> None:
         blocks = Blocks(self._chance, self._chance.choice((0.5, 0.85)))
         for program in draw_programs(self._draw, _RUNS):
+            _drop_hosted_cleanups(program)
             work = blocks.around(blocks.with_branches(program) if self._chance.random() < 0.6 else program)
             work[0]["is_free"] = self._chance.random() < 0.8
             start = partial(Office.start, name="sim.letter", work=work, options=self._start_options(), features=[])
