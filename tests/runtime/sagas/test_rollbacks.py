@@ -349,3 +349,13 @@ async def test_the_undos_wait_for_the_slow_rollback_of_a_child(client, on_timeou
     await client.clock.advance(120)
     await run.wait()
     assert done == ["charge", "charge", "recall", "refund"]
+
+
+@connected
+async def test_a_child_that_needs_a_person_is_named_by_its_position(client):
+    outage.add("recall")
+    child = deploy(order(wait, (note, "recall")), "sagas.child")
+    run = await start(client, order(lambda ctx: ctx.run(child)))
+    await cancel(client, run, then_s=10)
+    [request] = [request for request in (await run.refresh()).requests if request.run_id == run.id]
+    assert request.prompt.startswith("The rollback waits for the child run at position 1.1.3,")

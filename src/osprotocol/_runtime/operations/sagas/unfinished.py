@@ -82,8 +82,9 @@ class UnfinishedWork:
                 child = reader.load(key)
                 if child is None:
                     continue  # it has ended, and was deleted at once
-                description = f"child run {child.id} of {child.workflow}"
-                self._child_by_key[key] = Work(child.workflow, child.position or "", description, key)
+                # Without its id or workflow: whoever may read this run's requests may not see that run.
+                position = child.position or ""
+                self._child_by_key[key] = Work("ctx.run", position, f"the child run at position {position}", key)
             work = self._child_by_key[key]
             for group in groups_around(work.position):
                 self._children_by_group.setdefault(group, []).append(work)
