@@ -1,48 +1,66 @@
 """When the code of a `ctx.host` has to end in a replay of a run with sagas.
 
 That end has no record, and takes some turns of the loop. If a later outcome overtook it and stopped its branch, the
-replay would miss an undo, or roll back a block that has completed.
+replay would miss a step or an undo, or roll back a block that has completed.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from osprotocol._lifecycle.positions import groups_around
-from osprotocol._lifecycle.saga_records import COMPLETED, STARTED, UNDO_REGISTERED
+from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.branches import HostedCode
 from osprotocol._runtime.replay.cursor import ReplayCursor
 
-_WRITTEN_BY_CODE = (STARTED, UNDO_REGISTERED, COMPLETED)
+
+@dataclass
+class _Span:
+    """The first and last event of an operation or group, and when it began. Most steps are recorded only at the end."""
+
+    first: int
+    last: int
+    started_at: int
+
+    def began_before(self, event: Event) -> bool:
+        return self.first < event.number or self.started_at < event.at
 
 
 class HostEnds:
-    """Hosted code had ended before the first record that a saga wrote behind it."""
+    """Hosted code had ended before the next operation behind it began."""
 
     def __init__(self, cursor: ReplayCursor) -> None:
         self._cursor = cursor
-        self._event_by_host: dict[HostedCode, int] = {}
-        self._records_by_branch: dict[str, list[tuple[int, int]]] = {}
+        self._bounds_by_host: dict[HostedCode, tuple[int, _Span]] = {}
+        self._span_by_operation: dict[tuple[str, int], _Span] = {}
         for position, record in cursor.history.recorded.items():
-            if record.last.type in _WRITTEN_BY_CODE:
-                for branch, operation in _levels_of(position):
-                    self._records_by_branch.setdefault(branch, []).append((operation, record.last.number))
-        for records in self._records_by_branch.values():
-            records.sort()
+            first, last = record.start_record.number, record.last.number
+            for operation in _levels_of(position):
+                span = self._span_by_operation.setdefault(operation, _Span(first, last, record.started_at))
+                span.first = min(span.first, first)
+                span.last = max(span.last, last)
+                span.started_at = min(span.started_at, record.started_at)
+        self._operations = sorted(self._span_by_operation)
 
     def add(self, hosted: HostedCode, position: str) -> None:
         """Note that hosted code begins at a position."""
-        for branch, operation in _levels_of(position):
-            records = self._records_by_branch.get(branch, ())
-            behind = bisect_right(records, (operation + 1, 0))
-            if behind < len(records):
-                _, self._event_by_host[hosted] = records[behind]
-                return
+        own = self._span_by_operation.get(next(_levels_of(position)))
+        following = self._span_behind(position)
+        if following is not None:
+            self._bounds_by_host[hosted] = (0 if own is None else own.last), following
+
+    def _span_behind(self, position: str) -> _Span | None:
+        for branch, number in _levels_of(position):
+            index = bisect_right(self._operations, (branch, number))
+            if index < len(self._operations) and self._operations[index][0] == branch:
+                return self._span_by_operation[self._operations[index]]
+        return None
 
     def remove(self, hosted: HostedCode) -> None:
         """Note that hosted code has ended."""
-        self._event_by_host.pop(hosted, None)
+        self._bounds_by_host.pop(hosted, None)
 
     @property
     def is_any_late(self) -> bool:
@@ -50,8 +68,11 @@ class HostEnds:
         expected = self._cursor.expected
         if expected is None:
             return False
-        number = expected.last.number
-        return any(event < number and hosted.may_continue for hosted, event in self._event_by_host.items())
+        for hosted, (last_own, following) in self._bounds_by_host.items():
+            had_ended = last_own < expected.last.number and following.began_before(expected.last)
+            if had_ended and hosted.may_continue:
+                return True
+        return False
 
 
 def _levels_of(position: str) -> Iterator[tuple[str, int]]:
