@@ -13,6 +13,7 @@ FORK: Final = (
 )
 NEW_RUN: Final = "a new run does all the work again, even at_most_once steps and what preceded the saga"
 ANOTHER_KEY: Final = "another key does all the work again, even what has finished under this one"
+ACCEPT_UNDO: Final = "a rollback then executes the new call, with the idempotency key of the old one"
 ACCEPT: Final = "the call is then skipped, so any new arguments have no effect"
 IGNORE_CHANGES: Final = "the call with the new value is skipped, and the old result stays"
 ACCEPT_AFTER_CRASH: Final = (

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from osprotocol._lifecycle.saga_records import SAGA
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.replay.records import Recorded
@@ -61,7 +62,9 @@ def edit_of(recorded: Recorded, asked: OperationCall) -> Edit:
     old, new = ((name or "").removeprefix(START_STEP) for name in (recorded.name, asked.name))
     differing, step = asked.differing(recorded), asked.step
     changed = set() if differing is None else asked.changed(recorded) or None
-    if step is None or changed is None or str(getattr(step.function, "__module__", "")).startswith("osprotocol."):
+    is_ours = step is not None and str(getattr(step.function, "__module__", "")).startswith("osprotocol.")
+    is_changed_undo = asked.kind == SAGA and bool(changed)  # it would run with the arguments that an option ignores
+    if step is None or changed is None or is_ours or is_changed_undo:
         return Edit(old, new, frozenset(changed or map(parameter_of, differing or ())))
     return Edit(
         old, new, frozenset(changed), "step" if step.is_task_kept is None else "task", step.options.ignore_changes

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import is_position
+from osprotocol._lifecycle.saga_records import UNDO_REGISTERED
 from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
 from osprotocol._runtime.calls.identity import Likeness
@@ -31,6 +32,7 @@ _EFFECTS = {
         "'osp respond REQUEST accept --alike' answers for all runs that have stopped in the same way"
     ),
 }
+_UNDO_EFFECT = f"to replace the undo, for example because it fails ({_prices.ACCEPT_UNDO})"
 _USUAL_EFFECT = f"to use the recorded result ({_prices.ACCEPT})"
 
 
@@ -56,6 +58,7 @@ class Difference(NamedTuple):
         is_same_code: this code also wrote the record.
         edit: how the call has changed, if its record can stand for it.
         remedy: what to change in the code, if that is neither an option of a step nor a patch.
+        is_undo: the record is that of a registered undo, which has no result to use.
     """
 
     key: str
@@ -68,6 +71,7 @@ class Difference(NamedTuple):
     is_same_code: bool = False
     edit: Edit | None = None
     remedy: str | None = None
+    is_undo: bool = False
 
     @property
     def prompt(self) -> str:
@@ -80,7 +84,8 @@ class Difference(NamedTuple):
             )
         sentences = [self.text, "Nothing new was executed", advice, *advice_for((self,))]
         if self.accept is not None:
-            sentences.append(f"You can also answer 'accept' {_EFFECTS.get(self.accept[0], _USUAL_EFFECT)}")
+            effect = _UNDO_EFFECT if self.is_undo else _EFFECTS.get(self.accept[0], _USUAL_EFFECT)
+            sentences.append(f"You can also answer 'accept' {effect}")
         return ". ".join(sentences) + "."
 
     @property
@@ -91,6 +96,8 @@ class Difference(NamedTuple):
             payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
             if self.edit is not None:
                 payload["edit"] = self.edit.to_json()
+            if self.is_undo:
+                payload["undo"] = True
         return payload
 
 
@@ -125,7 +132,8 @@ def difference_of(
         accept = asked.name, asked.digest
         edit = None if asked.kind == "request" else edit_of(recorded, asked)
     is_same_code = caller.has_written(recorded)
-    return Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
+    found = Difference(position, in_journal, in_code, text, _shown(values), accept, may_replace, is_same_code, edit)
+    return found._replace(is_undo=recorded.last.type == UNDO_REGISTERED)
 
 
 def _paths_to_name(parts: dict[str, Any], changed: set[str] | None) -> list[str]:
