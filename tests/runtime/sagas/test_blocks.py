@@ -194,6 +194,7 @@ async def test_a_patch_keeps_the_error_that_has_begun_a_rollback():
 
 async def test_a_person_can_accept_other_arguments_for_an_undo():
     async with mismatched("changed") as (run, _):
+        assert "a rollback then executes the new call" in run.requests[0].prompt
         await run.respond("accept")
         assert (await run.wait(), done) == ("failed", ["reserve", "release", "repay"])
 
@@ -225,6 +226,11 @@ async def undo_in_step(ctx):
         await ctx.step(register)
 
 
+async def without_async(ctx):
+    with ctx.saga():
+        pass
+
+
 async def leave_open(ctx):
     async def numbers():
         async with ctx.saga():
@@ -244,6 +250,9 @@ MISUSES = {
     "chapter": (lambda ctx: ctx.continue_with(), "call it after the block"),
     "arguments": (order(wait, (note,)), "the arguments do not fit note"),
     "workflow": (order(wait, (deploy(wait, "sagas.undo"),)), "an undo is a step"),
+    "lambda": (lambda ctx: order(wait, (lambda: ctx.step(note, "never"),))(ctx), "an undo is already a step"),
+    "ctx.step": (lambda ctx: order(wait, (ctx.step, note, "never"))(ctx), "an undo is already a step"),
+    "with": (without_async, "needs 'async with'"),
     "called": (order(wait, (None,)), "is not a function"),
 }
 
@@ -255,3 +264,15 @@ async def test_a_misuse_is_a_clear_error_that_rolls_back(client, misuse):
     run = await start(client, order(code))
     assert (await run.wait(), done) == ("failed", ["charge", "refund"])
     assert text in run.snapshot.error.message
+
+
+@pytest.mark.parametrize(("items", "count"), [("ab", 1), ("a", 0)])
+@connected
+async def test_undos_that_share_the_variable_of_a_loop_warn_before_any_rollback(client, items, count):
+    async def code(ctx):
+        async with ctx.saga() as saga:
+            for item in items:
+                saga.undo(lambda: done.append(item))  # noqa: B023
+
+    run = await start(client, code)
+    assert sum("share the variable 'item'" in line.message for line in await run.read_logs()) == count

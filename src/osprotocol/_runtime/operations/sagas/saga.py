@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import inspect
 from collections.abc import Callable
 from functools import partial
 from types import TracebackType
-from typing import Any, Self
+from typing import Any, NoReturn, Self
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAGAS
@@ -26,6 +25,7 @@ from osprotocol._runtime.core.branches import BESIDE, Branch
 from osprotocol._runtime.core.cleanup import frames_of_branch, is_in_cleanup
 from osprotocol._runtime.operations.matching import check_recorded
 from osprotocol._runtime.operations.sagas.block import Block, Undo
+from osprotocol._runtime.operations.sagas.mistakes import Closures, problem_with
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN, supervisor_of
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
@@ -33,7 +33,7 @@ from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
 from osprotocol._saga import Saga
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import InvalidOptionError
-from osprotocol.workflow import StepDefinition, Workflow, step_definition
+from osprotocol.workflow import StepDefinition, step_definition
 
 _ENDING = frozenset(("cancel", "timeout", "halt"))
 """Under these holds, a block neither begins nor completes."""
@@ -52,6 +52,11 @@ class EmbeddedSaga(Saga):
         self._block: Block | None = None
 
     # ----------------------------------------------------------------- entering
+
+    def __enter__(self) -> NoReturn:
+        raise _misuse(self._call, "needs 'async with', not 'with'")
+
+    __exit__ = __enter__  # Python looks both up first
 
     async def __aenter__(self) -> Self:
         if self._block is not None:
@@ -103,10 +108,14 @@ class EmbeddedSaga(Saga):
             raise _misuse(call, "is outside the block of its saga; call it inside 'async with ctx.saga() as saga:'")
         if isinstance(fn, partial):
             fn, args, kwargs = unpacked(fn, args, kwargs)
-        if isinstance(fn, Workflow):
-            raise _misuse(call, f"{fn.name} is a workflow or task; an undo is a step, so pass a function or a @step")
+        if (problem := problem_with(fn, args, kwargs)) is not None:
+            raise _misuse(call, problem)
+        if (warning := self._attempt.local(Closures).warning_for(fn, block)) is not None:
+            self._attempt.worker.running.warn_of_code(
+                self._attempt.claim, f"saga.undo at {location_of(call)}: {warning}"
+            )
         definition = step_definition(fn)
-        _check_callable(call, definition, args, kwargs)
+        definition.result.check()
         arguments = Arguments(args, kwargs)
         copies = copied(args, kwargs)
         position = branch.next_position()
@@ -190,19 +199,6 @@ async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
 
 def _misuse(call: Call, problem: str) -> InvalidOptionError:
     return InvalidOptionError(f"{call[0]} at {location_of(call)}", problem)
-
-
-def _check_callable(call: Call, definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-    """Reject an undo that could never run now, and not when it is needed."""
-    definition.result.check()
-    try:
-        signature = inspect.signature(definition.function, follow_wrapped=False)  # a decorator may add arguments
-    except (TypeError, ValueError, NameError):
-        return  # it has no signature, or annotations that only a type checker can resolve
-    try:
-        signature.bind(*args, **kwargs)
-    except TypeError as error:
-        raise _misuse(call, f"the arguments do not fit {definition.options.name}: {error}") from None
 
 
 class _Edge(OperationCall):
