@@ -195,8 +195,30 @@ async def test_a_cleanup_inside_a_cancelled_saga_does_not_forbid_its_retry(clien
 
 
 @connected
-async def test_a_cleanup_outside_it_does(client):
-    run = await start(client, lambda ctx: wait_and_unlock(ctx, order(wait)))
+async def test_nor_does_a_handler_after_it_whose_key_is_not_used_again(client):
+    async def code(ctx):
+        try:
+            await order(wait)(ctx)
+        except asyncio.CancelledError:
+            await ctx.step(note, "apologize")
+            raise
+        await ctx.step(note, "confirm")
+
+    run = await start(client, code)
+    await run.cancel()
+    run = await retried(client, run)
+    await run.send("go", None)
+    assert await run.wait() == "completed"
+    assert (done, len(set(keys))) == (["charge", "refund", "apologize", "charge", "confirm"], 5)
+
+
+@connected
+async def test_a_cleanup_that_may_have_undone_earlier_work_does(client):
+    async def code(ctx):
+        await ctx.step(note, "lock")
+        await wait_and_unlock(ctx, order(wait))
+
+    run = await start(client, code)
     await run.cancel()
     with pytest.raises(InvalidTransitionError, match="its cleanup steps have run"):
         await retried(client, run)

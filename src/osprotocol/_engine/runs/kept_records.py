@@ -8,6 +8,7 @@ from osprotocol._engine.runs import rollbacks
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import saga_records
 from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.compat.old_journals import without_cancelled_children
 from osprotocol._runtime.replay.history import History
@@ -59,22 +60,39 @@ class _Cleanup:
         self._before = events[:delivered]
         self._since = events[delivered:]
         may_have_rollback = bool(self._since) and state.format >= SAGAS
-        self._blocks = read_journal(events).saga_blocks() if may_have_rollback else {}
+        history = read_journal(events if may_have_rollback else ())
+        self._blocks = history.saga_blocks()
         self._incomplete = {position for position, block in self._blocks.items() if block.completed is None}
+        self._handlers = self._harmless_handlers(history)
+
+    def _harmless_handlers(self, history: History) -> set[str]:
+        """Return the positions that follow an interrupted saga, if the retry keeps no work that they could undo.
+
+        It then treats them as it does the handlers of a failure.
+        """
+        ends = {position: block.rolled_back for position, block in self._blocks.items()}
+        interrupted = [position for position, end in ends.items() if end and end.number > self._since[0].number]
+        handlers = set(behind(history.recorded, interrupted))
+        others = (record for at, record in history.recorded.items() if not (at in handlers or self._is_of_saga(at)))
+        keeps_work = any(record.is_call for record in (*others, *history.reusable))
+        return set() if keeps_work else handlers
 
     def other_events(self) -> list[Event]:
         """Return the events without it. Unless it `has_run`, a step that ended after the cancel had begun before."""
         later = (
             event
             for event in self._since
-            if event.type in (LATE, POSTPONED) or block_of(event.position or "", self._incomplete)
+            if event.type in (LATE, POSTPONED)
+            or event.position in self._handlers
+            or block_of(event.position or "", self._incomplete)
         )
         return [*without_cancelled_children(self._before), *later]
 
     @property
     def has_run(self) -> bool:
         """Whether it has begun a step or child run, which may have undone work that a retry would keep."""
-        return any(not (name.startswith(STOPPED_TURN) or self._is_of_saga(at)) for at, name in self._begun())
+        positions = (position for position, name in self._begun() if not name.startswith(STOPPED_TURN))
+        return not all(position in self._handlers or self._is_of_saga(position) for position in positions)
 
     def _begun(self) -> Iterator[tuple[str, str]]:
         """Yield the position and name of each step and child run. One that was cut off may have had its effect too."""
@@ -168,7 +186,7 @@ def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:
     for position, block in read_journal(kept).saga_blocks().items():
         if block.is_open:
             problem = f"ended while the saga at position {position} was open, and a fork cannot keep a part of a saga"
-            advice = f"name a step before or after it, but check first: {_prices.FORK}"
+            advice = f"name a step outside it, or none to begin anew, but check first: {_prices.FORK}"
             raise InvalidOptionError("after_step", f"{after_step!r} {problem}; {advice}")
 
 
