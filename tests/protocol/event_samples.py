@@ -431,8 +431,11 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         ),
         "saga.rolled-back": Sample(
             "The rollback ended.",
-            {"skipped": "names of the undos that a person skipped"},
-            {"key": "3.2.4", "name": "saga", "data": {"skipped": []}},
+            {
+                "skipped": "names of the undos that a person skipped",
+                "skippedWait": "whether a person skipped the wait for unfinished work",
+            },
+            {"key": "3.2.4", "name": "saga", "data": {"skipped": [], "skippedWait": False}},
         ),
         "saga.thread-abandoned": Sample(
             "A step in a block was given up, and undos wait for its thread. `name` is its key, or its child run's.",

@@ -21,7 +21,8 @@ COMPLETED: Final = "saga.completed"
 ROLLING_BACK: Final = "saga.rolling-back"
 """The first position of a rollback. It has the ``cause``, and the names of the ``undos`` in their order."""
 ROLLED_BACK: Final = "saga.rolled-back"
-"""The last position of a rollback. ``skipped`` has the names of the undos that a person has skipped."""
+"""The last position of a rollback. ``skipped`` has the names of the undos that a person has skipped, and
+``skippedWait`` says whether one has let it continue beside work that had not ended."""
 
 THREAD_ABANDONED: Final = "saga.thread-abandoned"
 """The ``thread`` of a ``step`` continues in a ``worker``. The name is the position of the step or of its child run."""

@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from osprotocol import Budget, Cancel, Limit, Timeout, current_step
-from osprotocol.errors import StepFailedError, StepTimedOutError
+from osprotocol.errors import InvalidTransitionError, StepFailedError, StepTimedOutError
 from tests.runtime.connected import connected
 from tests.runtime.sagas.effects import (
     blocking,
@@ -338,6 +338,16 @@ async def test_a_thread_that_outlasts_the_wait_needs_a_person(client):
     assert (await question(client, run)).payload["problem"] == "running"
     await run.respond("skip")
     assert (await run.wait(), done) == ("failed", ["charge", "refund"])
+
+
+@connected
+async def test_there_is_no_retry_after_the_wait_for_a_thread_was_skipped(client):
+    run = await with_blocked_thread(client)
+    await client.clock.advance(15)
+    await run.respond("skip")
+    await run.wait()
+    with pytest.raises(InvalidTransitionError, match="before all of its work had ended"):
+        await run.retry()
 
 
 @pytest.mark.parametrize("on_timeout", ["fail", "cancel"])

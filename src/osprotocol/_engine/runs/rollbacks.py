@@ -44,6 +44,8 @@ def _missing_undo(history: History) -> str | None:
             return f"has ended before the saga at position {position} was rolled back"
         if block.skipped:
             return f"has skipped the undo {block.skipped[0]} of the saga at position {position}"
+        if block.has_skipped_wait:
+            return f"has rolled back the saga at position {position} before all of its work had ended"
     return None
 
 

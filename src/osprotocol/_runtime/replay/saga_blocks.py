@@ -42,6 +42,11 @@ class Block:
         """The names of the undos that a person has skipped."""
         return [] if self.rolled_back is None else list(decode(self.rolled_back.value)["skipped"])
 
+    @property
+    def has_skipped_wait(self) -> bool:
+        """Whether a person has let its rollback continue beside work that had not ended."""
+        return self.rolled_back is not None and bool(decode(self.rolled_back.value).get("skippedWait"))
+
 
 def blocks_in(recorded: Mapping[str, Recorded]) -> dict[str, Block]:
     """Return the blocks by position, in the order in which they began. This reads all records.

@@ -46,7 +46,8 @@ def about_unfinished(name: str, position: str, description: str) -> Question:
     """Ask about work that may still have an effect."""
     prompt = (
         f"The rollback waits for {description}, which has not ended within the cleanup time. "
-        "Answer 'retry' to wait again, or 'skip' to continue the rollback now; then what it does later is not undone."
+        "Answer 'retry' to check again: the rollback continues if it has ended by then. Or answer 'skip' to continue "
+        "anyway; then what it does later is not undone, and the run cannot be retried."
     )
     return Question("running", name, position, prompt)
 

@@ -50,6 +50,7 @@ class Rollback(BranchGroup):
         self._on_end = on_end
         self._undos = block.newest_first()
         self._skipped: list[str] = []
+        self._has_skipped_wait = False
         self._waiting_code: Wait | None = None
         self._may_code_continue = False
         self._branch = attempt.spawn(self._run(), block.rollback, None, self)
@@ -93,7 +94,8 @@ class Rollback(BranchGroup):
 
     async def _end(self) -> None:
         position = self._branch.next_position()
-        await self._conclude(c.Entry(ROLLED_BACK, position, SAGA, value=encode({"skipped": self._skipped})))
+        value = encode({"skipped": self._skipped, "skippedWait": self._has_skipped_wait})
+        await self._conclude(c.Entry(ROLLED_BACK, position, SAGA, value=value))
         self._on_end(self._block)
         self._may_code_continue = self._cause not in HALTING_CAUSES
         if self._waiting_code is not None:
@@ -185,6 +187,7 @@ class Rollback(BranchGroup):
         """Wait until `find` finds no work, or a person says to continue."""
         while (question := await self._question_about(find)) is not None:
             if await self._ask(question) == "skip":
+                self._has_skipped_wait = True
                 return
 
     async def _question_about(self, find: Callable[[], Work | None]) -> Question | None:
