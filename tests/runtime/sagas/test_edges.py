@@ -1,12 +1,12 @@
-"""A branch that waits at the end of its block, because a timeout is due."""
+"""Timeouts at the edges: the end of a block, and the end of its rollback."""
 
 from osprotocol import Timeout, testing
-from tests.runtime.sagas.effects import done, forget, gate, held, note, outage, question, start
+from tests.runtime.sagas.effects import done, forget, gate, held, note, order, outage, question, start
 
 __all__ = ["forget"]
 
 
-async def test_a_race_stops_it_in_a_replay_as_in_the_first_pass():
+async def test_a_race_stops_a_branch_at_the_end_of_its_block_in_a_replay_as_in_the_first_pass():
     async def book(ctx):
         async with ctx.saga() as saga:
             saga.undo(note, "refund")
@@ -32,3 +32,13 @@ async def test_a_race_stops_it_in_a_replay_as_in_the_first_pass():
             await client.clock.settle()
         assert (await run.refresh()).status.is_final
         assert done == ["charge", "withdraw", "refund"]
+
+
+async def test_a_timed_out_run_fails_although_its_worker_stops_at_the_end_of_the_rollback(tmp_path):
+    async with testing.connect(path=tmp_path / "runs.db") as client:
+        run = await start(client, order(lambda ctx: ctx.sleep(100), (held, "refund")), timeout=5)
+        await client.clock.advance(6)
+        gate("refund").set()
+    async with testing.connect(path=tmp_path / "runs.db") as client:
+        await client.clock.advance(10)
+        assert (await client.get(run.id)).status == "failed"

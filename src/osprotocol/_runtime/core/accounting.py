@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, furthest, group_of, groups_around, is_past
-from osprotocol._lifecycle.saga_records import SAGA, UNDO_REGISTERED
+from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.compat.old_journals import is_answer_passed
@@ -23,13 +23,16 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.markers import UnreadAnswer
 
+_CALLS_OF_SAGAS = (STARTED, UNDO_REGISTERED, COMPLETED)
+
 
 def open_records(caller: Caller) -> dict[str, Recorded]:
     """Return the operations that have begun and whose outcome the code has not received, by position.
 
     Those that the journal itself has left behind do not count: the losers of races, and what a release passed over.
     Nor do those that a failure interrupted, if the code is the same: its next attempt may take another path.
-    Likewise, a step that a stop interrupted counts only after an edit. A registered undo always counts.
+    Likewise, a step that a stop interrupted counts only after an edit. A registered undo always counts, and
+    so do the edges of a saga: a timeout must not roll back a block whose end the replay has yet to reach.
     """
     recorded = caller.history.recorded
     unfinished = (record for record in recorded.values() if record.completed is None)
@@ -37,8 +40,8 @@ def open_records(caller: Caller) -> dict[str, Recorded]:
     has_later_records = bool(found) and next(iter(found)) != next(reversed(recorded))
     if has_later_records:
         found = _not_left_behind(caller.history, found)
-    if caller.history.counts[UNDO_REGISTERED]:
-        found |= {position: record for position, record in recorded.items() if record.last.type == UNDO_REGISTERED}
+    if caller.history.counts[STARTED]:
+        found |= {position: record for position, record in recorded.items() if record.last.type in _CALLS_OF_SAGAS}
     return found
 
 

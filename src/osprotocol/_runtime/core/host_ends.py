@@ -14,6 +14,7 @@ from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.branches import HostedCode
 from osprotocol._runtime.replay.cursor import ReplayCursor
+from osprotocol._runtime.stored.events import CANCEL
 
 
 @dataclass
@@ -65,14 +66,13 @@ class HostEnds:
     @property
     def is_any_late(self) -> bool:
         """Whether the next record has to wait. Changed code that cannot get to its end holds nothing up."""
+        return any(hosted.may_continue and self._had_ended(*bounds) for hosted, bounds in self._bounds_by_host.items())
+
+    def _had_ended(self, last_own: int, following: _Span) -> bool:
+        if self._cursor.next_position == CANCEL:
+            return max(last_own, following.first) < self._cursor.history.cancel.event
         expected = self._cursor.expected
-        if expected is None:
-            return False
-        for hosted, (last_own, following) in self._bounds_by_host.items():
-            had_ended = last_own < expected.last.number and following.began_before(expected.last)
-            if had_ended and hosted.may_continue:
-                return True
-        return False
+        return expected is not None and last_own < expected.last.number and following.began_before(expected.last)
 
 
 def _levels_of(position: str) -> Iterator[tuple[str, int]]:

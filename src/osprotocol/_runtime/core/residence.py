@@ -9,6 +9,7 @@ from contextvars import Context
 from typing import Any, Literal, Protocol
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.cleanup import waits_with_timer
 from osprotocol._runtime.core.foreign_awaits import await_location
@@ -171,9 +172,15 @@ class Residence:
     def _release(self) -> c.Yield:
         claim, scheduler, (wake_at, has_more) = self._claim, self.scheduler, self._outlook()
         is_caught_up = not (scheduler.runnable or scheduler.deliveries) and self._cursor.is_over
-        more = bool(scheduler.busy or scheduler.foreign or has_more or not is_caught_up)
+        more = bool(scheduler.busy or scheduler.foreign or has_more or not is_caught_up or self._has_to_end())
         wake_at = None if more else wake_at
         return c.Yield(claim.epoch, claim.seen, wake_at, True, more, is_caught_up, retrying=self._out.retrying)
+
+    def _has_to_end(self) -> bool:
+        """Return whether the attempt is out of time, and waits for no rollback. No timer would wake it again."""
+        if not (self._gate.is_halted or is_overdue(self._claim.state)):
+            return False
+        return not any(branch.rolls_back for branch in self.scheduler.branches.values())
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
         """Unwind the code. If there is a command, send it to release the run."""

@@ -152,7 +152,7 @@ class JournalReader:
     def _cancel_delivered(self, event: Event) -> None:
         history = self._history
         history.order.append(CANCEL)
-        history.cancel = DeliveredCancel(event.at, self._format)
+        history.cancel = DeliveredCancel(event.at, self._format, event.number)
         history.was_idle = False
         history.forget_interruptions()
 

@@ -74,10 +74,11 @@ class TimerShifts(NamedTuple):
 
 
 class DeliveredCancel(NamedTuple):
-    """When an earlier pass received the cancel, if one has, and the newest format that its worker knew."""
+    """When an earlier pass received the cancel, if one has, the newest format of its worker, and the event."""
 
     at: int | None = None
     format: int = NEWEST_FORMAT
+    event: int = 0
 
 
 class Accept(NamedTuple):
