@@ -25,7 +25,7 @@ _UNITS = {"usd": "US dollars", "tokens": "tokens"}
 _MAX_SPENT = {"usd": limits.SPENT_USD, "tokens": limits.SPENT_TOKENS}
 
 
-async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExceededError | None:
+async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> Exception | None:
     """Wait until the run may spend again. Return the error for its step if a person denied more budget.
 
     The request is one gate on the run that owns the budget. Its child runs are paused with it.
@@ -35,13 +35,16 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     """
     if branch.rolls_back:
         return None  # the budget may be why it does
+    rejections: list[Exception] = []
     while is_limited(attempt.claim.state.policy) and attempt.claim.state.cancel == "none":
         spent, parent = used_up(attempt.claim.state), attempt.claim.state.parent_id
         if spent is None and parent is not None:
             spent = await find(attempt, branch, partial(_nearest_exhausted, parent), for_outcome=False)
         if spent is not None and not spent.is_final:
-            attempt.out.transact(partial(_request_budget, attempt), partial(_on_requested, attempt))
+            attempt.out.transact(partial(_request_budget, attempt), partial(_on_requested, attempt, rejections))
         await attempt.pass_boundary(branch, durable=True)
+        if rejections:
+            return rejections[0]
         if spent is None:
             return None
         if spent.is_final:
@@ -78,11 +81,14 @@ def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
         )
 
 
-def _on_requested(attempt: Attempt, operation: Operation) -> None:
+def _on_requested(attempt: Attempt, rejections: list[Exception], operation: Operation) -> None:
     if isinstance(operation.error, StoreError | FencedError):
         attempt.claim.lose(operation.error)
-    elif isinstance(operation.error, Exception):
-        attempt.worker.fail_attempt(attempt, operation.error)  # the limit on open requests is reached
+    elif isinstance(operation.error, Exception):  # the limit on open requests is reached
+        if attempt.sagas is not None and attempt.sagas.has_open_block:
+            rejections.append(operation.error)  # only the step fails: ending the attempt would skip the undos
+        else:
+            attempt.worker.fail_attempt(attempt, operation.error)
 
 
 def _budget_request(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenRequest:

@@ -18,7 +18,6 @@ from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import KEY
 from osprotocol._runtime.stored.markers import FirstStep
 from osprotocol._values.json import encode
-from osprotocol.errors import BudgetExceededError
 
 _FIRST_POSITION = "1"
 
@@ -46,7 +45,7 @@ def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     return slots is None or (not attempt.worker.threads.is_exhausted and slots.take())
 
 
-async def wait_to_begin(call: StepCall, slots: Slots | None) -> BudgetExceededError | None:
+async def wait_to_begin(call: StepCall, slots: Slots | None) -> Exception | None:
     """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
 
     Raises:

@@ -9,6 +9,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.calls.describe import Arguments
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.matching import replay_outcome
 from osprotocol._runtime.operations.sagas.block import Undo
 from osprotocol._runtime.operations.step_call import StepCall
@@ -16,6 +17,7 @@ from osprotocol._runtime.operations.step_failures import record_of_failure
 from osprotocol._runtime.operations.step_reuse import EarlierWork, reuse_earlier_work
 from osprotocol._runtime.operations.steps import execute_tries
 from osprotocol._runtime.replay.records import Recorded
+from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import decode, encode
 
 
@@ -51,6 +53,10 @@ class UndoCall(StepCall):
         except Exception as error:  # noqa: BLE001 - a person decides about any failure
             if self._failure is None:  # it was between its tries, or could not begin
                 await self._record_failure(error)
+        except (Unwind, asyncio.CancelledError, GeneratorExit):
+            raise
+        except BaseException as error:  # noqa: BLE001 - such as an extension's panic; no code awaits this branch
+            await self._record_failure(RuntimeError(f"the undo raised {summary_of(error)}"))
         return self._failure
 
     async def _execute(self, begun: Recorded | None) -> None:
