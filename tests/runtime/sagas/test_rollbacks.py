@@ -321,6 +321,21 @@ async def test_the_undos_wait_for_the_thread_of_a_child_that_has_timed_out(clien
 
 
 @connected
+async def test_the_undos_wait_for_an_async_step_of_a_child_that_has_timed_out(client):
+    async def slow_to_stop():
+        try:
+            await gate("never").wait()
+        finally:
+            await held("ship")
+
+    child = deploy(lambda ctx: ctx.step(slow_to_stop), "sagas.child", timeout=2)
+    run = await start(client, order(lambda ctx: ctx.run(child)))
+    await client.clock.advance(3)
+    gate("ship").set()
+    assert (await run.wait(), done) == ("failed", ["charge", "ship", "refund"])
+
+
+@connected
 async def test_an_undo_is_not_repeated_beside_its_own_thread(client):
     run = await with_blocked_thread(client, order(fail, (blocking, "recall")))
     await client.clock.advance(5)

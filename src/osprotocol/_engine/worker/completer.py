@@ -23,6 +23,7 @@ from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
+from osprotocol._runtime.operations.abandoned_threads import report_running_steps
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
@@ -266,6 +267,7 @@ class Completer:
 
 def _leave_after_timeout(attempt: Attempt, command: c.Fail, done: Callable[[Operation], None]) -> None:
     """Unload the code and fail the attempt. Its retry keeps everything, unless a saga has rolled back."""
+    report_running_steps(attempt)
     if attempt.sagas is None and attempt.claim.state.format < SAGAS:
         attempt.residence.leave(command, done)
         return

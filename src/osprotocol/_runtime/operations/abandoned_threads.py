@@ -11,23 +11,34 @@ from typing import Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import ancestors
 from osprotocol._lifecycle.saga_records import THREAD_ABANDONED, THREAD_ENDED
-from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.claim import StepRef
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
+_NO_TRY = 0
 
-def report_thread(call: StepCall, try_number: int, ended: asyncio.Future[Any]) -> None:
+
+def report_running_steps(attempt: Attempt) -> None:
+    """Before an attempt times out, report its steps as if they were threads. Async code may be slow to stop too."""
+    for task, branch in attempt.scheduler.branches.items():
+        if branch.step is not None:
+            report_thread(attempt, branch.step, _NO_TRY, task)
+
+
+def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: asyncio.Future[Any]) -> None:
     """Note the thread and its end in the step's own run and in those above it, if they have an open block."""
-    attempt, claim = call.attempt, call.attempt.claim
+    claim = attempt.claim
+    name, step_position = step
     if attempt.sagas is None and claim.state.parent is None:
         return
-    thread = f"{claim.id}:{call.position}:{claim.epoch}:{try_number}"
-    value = encode({"thread": thread, "step": call.name, "worker": attempt.worker.key})
+    thread = f"{claim.id}:{step_position}:{claim.epoch}:{try_number}"
+    value = encode({"thread": thread, "step": name, "worker": attempt.worker.key})
     told: dict[int, str | None] = {}
 
     def note_start(transaction: Transaction) -> None:
         state = transaction.state(claim.key)
-        position: str | None = call.position
+        position: str | None = step_position
         for run in (state, *ancestors(state, transaction.state_if_any)):
             if run.saga is not None and not run.is_final:
                 told[run.key] = position

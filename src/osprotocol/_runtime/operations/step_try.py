@@ -316,7 +316,7 @@ class Try:
         is_unwanted = call.branch.is_withdrawn or self.is_cancelled or self.is_stopped  # or else it timed out
         if is_unwanted and not self._has_thread:
             withdraw_start(call)
-        report_thread(call, self._number, future)
+        report_thread(attempt, (call.name, call.position), self._number, future)
         if attempt.claim.is_over:
             return
         has_successor_in_code = is_unwanted and not (call.branch.rolls_back or attempt.gate.is_halted)

@@ -54,7 +54,7 @@ class UnfinishedWork:
                 continue
             fields = decode(event.value)
             if self._is_alive(fields["worker"]):
-                yield Work(fields["step"], event.name or "", f"the thread of step {fields['step']!r}")
+                yield Work(fields["step"], event.name or "", f"step {fields['step']!r}")
 
     def _is_alive(self, worker: int) -> bool:
         attempt = self._attempt
