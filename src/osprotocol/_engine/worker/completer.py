@@ -98,6 +98,8 @@ class Completer:
     def _end_cancelled(self, attempt: Attempt, error: BaseException | None = None) -> None:
         """End a run that is cancelling, whose code has returned or raised."""
         claim, cancellation = attempt.claim, attempt.cancellation
+        if attempt.history.has_open_saga and attempt.stop_if_unclaimed("it ended after the cancel"):
+            return  # undos are still owed
         if isinstance(error, Exception):
             is_of_cleanup = cancellation.note_error(error)
             what = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"

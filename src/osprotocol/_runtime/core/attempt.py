@@ -393,7 +393,7 @@ class Attempt:
             self.host_ends.add(hosted, position)
 
     def _replay_next(self) -> None:
-        if self.host_ends is not None and self.host_ends.is_any_late:
+        if self.host_ends is not None and (self.host_ends.is_any_late or self.host_ends.let_catch_up()):
             return
         cursor, scheduler = self.cursor, self.scheduler
         position = cursor.next_position

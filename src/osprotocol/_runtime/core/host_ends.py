@@ -10,11 +10,12 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from osprotocol._lifecycle.positions import groups_around
+from osprotocol._lifecycle.positions import after, groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.branches import HostedCode
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.stored.events import CANCEL
+from osprotocol._runtime.stored.markers import Cleanup
 
 
 @dataclass
@@ -35,6 +36,7 @@ class HostEnds:
     def __init__(self, cursor: ReplayCursor) -> None:
         self._cursor = cursor
         self._bounds_by_host: dict[HostedCode, tuple[int, _Span]] = {}
+        self._unstopped: set[HostedCode] = set()
         self._span_by_operation: dict[tuple[str, int], _Span] = {}
         for position, record in cursor.history.recorded.items():
             first, last = record.start_record.number, record.last.number
@@ -51,6 +53,10 @@ class HostEnds:
         following = self._span_behind(position)
         if following is not None:
             self._bounds_by_host[hosted] = (0 if own is None else own.last), following
+            self._cursor.set_awaits_hosts(True)
+        has_successor = next(_levels_of(after(position))) in self._span_by_operation
+        if has_successor and not self._cursor.history.markers.has(position, Cleanup()):
+            self._unstopped.add(hosted)
 
     def _span_behind(self, position: str) -> _Span | None:
         for branch, number in _levels_of(position):
@@ -62,6 +68,21 @@ class HostEnds:
     def remove(self, hosted: HostedCode) -> None:
         """Note that hosted code has ended."""
         self._bounds_by_host.pop(hosted, None)
+        self._unstopped.discard(hosted)
+        self._cursor.set_awaits_hosts(bool(self._bounds_by_host))
+
+    def let_catch_up(self) -> bool:
+        """Give some turns to code that no group stopped, and that has all its outcomes. Return whether it gets any.
+
+        The journal does not always show when it ended. It may depend on another branch, so this wait is bounded.
+        """
+        expected = self._cursor.expected
+        if expected is None:
+            return False
+        last_events = (self._bounds_by_host[hosted][0] for hosted in self._unstopped)
+        if all(last >= expected.last.number for last in last_events):
+            return False
+        return any(hosted.catches_up() for hosted in self._bounds_by_host)
 
     @property
     def is_any_late(self) -> bool:

@@ -120,7 +120,7 @@ class Journal:
         cursor, scheduler = self.cursor, self._scheduler
         if scheduler.runnable != 1 or scheduler.deliveries or "spreading" in self._gate.holds:
             return False
-        if cursor.next_position != position:
+        if cursor.next_position != position or cursor.awaits_hosts:
             return False
         if cursor.delivered:
             now_s = loop_s(scheduler.loop)

@@ -15,15 +15,17 @@ class ReplayCursor:
     Attributes:
         delivered: how many outcomes the code has received.
         unclaimed: by position, the operations without an outcome that it has yet to call.
+        awaits_hosts: the next outcome may have to wait for the end of hosted code; see `core/host_ends.py`.
         declined: the patches that were false for want of a record, each with its first position.
         continuing: the positions at which it has fixed the input of the next chapter.
     """
 
-    __slots__ = ("continuing", "declined", "delivered", "history", "unclaimed")
+    __slots__ = ("awaits_hosts", "continuing", "declined", "delivered", "history", "unclaimed")
 
     def __init__(self, history: History) -> None:
         self.history = history
         self.delivered = 0
+        self.awaits_hosts = False
         self.unclaimed: dict[str, Recorded] = {}
         self.declined: dict[str, str] = {}
         self.continuing: tuple[str, ...] = ()
@@ -87,6 +89,10 @@ class ReplayCursor:
     def advance(self) -> None:
         """Note that the next outcome is delivered."""
         self.delivered += 1
+
+    def set_awaits_hosts(self, awaits_hosts: bool) -> None:
+        """Note whether such code is running."""
+        self.awaits_hosts = awaits_hosts
 
     def decline(self, patch: str, position: str) -> None:
         """Note that a patch is false for want of a record."""
