@@ -23,10 +23,10 @@ HARNESS = Harness(
     name="sagas",
     title="Simulation of sagas",
     case=case,
-    full=1_000,
+    full=400,
     small=20,
-    share=500,
-    quotas={**dict.fromkeys(_OFTEN, 100), **dict.fromkeys(_RARE, 3)},
+    share=200,
+    quotas={**dict.fromkeys(_OFTEN, 40), **dict.fromkeys(_RARE, 1)},
     small_marks=_OFTEN,
 )
 

@@ -62,9 +62,13 @@ class Sagas:
         """The undos that have to run before the attempt ends."""
         return [undo for undo in self.owed if undo not in self.kept]
 
+    @property
+    def has_skip(self) -> bool:
+        return bool(self.skipped) or self.has_stopped_waiting
+
     def inherited(self, *, is_retry: bool) -> Sagas:
         """Return what a retry or fork begins with."""
-        sagas = Sagas(kept=self.kept | self.skipped, undone=set(self.undone))
+        sagas = Sagas(kept=set(self.kept), undone=set(self.undone))
         if is_retry:
             sagas.key_by_step = dict(self.key_by_step)
             sagas.message = self.message

@@ -147,6 +147,9 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             _enter_rollback(ledger, run, _block_of(event.position), data["cause"])
         case "saga.rolled-back":
             _enter_undone(ledger, run, _block_of(event.position))
+            if run.origin == "fork":  # it has copies of the rollbacks, but not of their requests
+                sagas.kept.update(data["skipped"])
+                sagas.skipped.update(data["skipped"])
         case "run.timed-out":
             sagas.has_timed_out = True
         case "run.retrying" | "run.continued":
@@ -154,6 +157,8 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             sagas.has_timed_out = False
     if event.type == "run.continued":  # positions start over
         sagas.owed.clear()
+        sagas.skipped.clear()
+        sagas.has_stopped_waiting = False
         sagas.position_by_key.clear()
         for child in ledger.books.runs.values():
             if child.parent is run:
@@ -220,7 +225,7 @@ def needless_rejection(ledger: Ledger, run: Run, error: Exception) -> str | None
     relatives = [other for other in ledger.runs() if other.ancestry[-1] in run.lineage]
     if run.seen.keys() & {"run.retried", "run.forked"} or any(other.cleanups for other in relatives):
         return None
-    if any(other.sagas.skipped or rules.may_be_forced(ledger, other) or not other.is_final for other in relatives):
+    if any(other.sagas.has_skip or rules.may_be_forced(ledger, other) or not other.is_final for other in relatives):
         return None
     return f"{run} has left out no undo, and yet: {error}"
 
