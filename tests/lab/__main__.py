@@ -49,6 +49,7 @@ NAMES = (
     "mutants",
     "deliveries",
     "votes",
+    "sagas",
     "simulation",
 )
 """Every harness, in the order in which they begin: the long ones first, and last what can be shortened."""

@@ -16,6 +16,7 @@ REPORT = _ROOT / "docs" / "lab-report.json"
 
 HARNESSES = {
     "simulation": ("whole systems on virtual time: processes, people, faults and clocks", "schedules"),
+    "sagas": ("simulated sagas fail, time out, and are cancelled, killed and retried", "schedules"),
     "power_loss": ("databases are opened as a power cut may leave them", "disk images"),
     "io_faults": ("every call to the disk fails: once, in a burst, and for a while", "faults"),
     "forked_kills": ("workers are killed at any instant", "rounds"),
@@ -179,7 +180,7 @@ HELD = {
         ),
     ),
     "G24": Held(
-        ("simulation",),
+        ("sagas", "simulation"),
         (
             "docs/recipes/test_saga.py::test_a_disturbed_rollback_still_undoes_the_order",
             "docs/recipes/test_saga_workers.py::test_an_order_is_undone_across_workers_and_its_retry_completes_it",

@@ -13,7 +13,7 @@ from tests.lab.soak import SECONDS
 
 SEEDED = (
     "bit_rot", "deliveries", "deploys", "histories", "oracle", "permutations", "power_loss", "real_histories",
-    "simulation", "votes",
+    "sagas", "simulation", "votes",
 )  # fmt: skip
 """Harnesses that draw their cases at random, and whose later cases are no larger than the first."""
 _PART_OF_A_SIMULATED_BLOCK = slice(250, 350)

@@ -8,10 +8,21 @@ from tests.lab.bugs.integrations import BUGS as _INTEGRATIONS
 from tests.lab.bugs.results import BUGS as _RESULTS
 from tests.lab.bugs.rules import BUGS as _RULES
 from tests.lab.bugs.running import BUGS as _RUNNING
+from tests.lab.bugs.sagas import BUGS as _SAGAS
 from tests.lab.bugs.serving import BUGS as _SERVING
 from tests.lab.bugs.shape import Bug, Cases, Node
 from tests.lab.bugs.storing import BUGS as _STORING
 
-BUGS: tuple[Bug, ...] = (*_RULES, *_RUNNING, *_STORING, *_SERVING, *_AUTOMATING, *_RESULTS, *_CROSSINGS, *_INTEGRATIONS)
+BUGS: tuple[Bug, ...] = (
+    *_RULES,
+    *_RUNNING,
+    *_STORING,
+    *_SERVING,
+    *_AUTOMATING,
+    *_RESULTS,
+    *_CROSSINGS,
+    *_INTEGRATIONS,
+    *_SAGAS,
+)
 
 __all__ = ["BUGS", "Bug", "Cases", "Node"]

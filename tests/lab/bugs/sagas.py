@@ -1,0 +1,46 @@
+"""Bugs in `ctx.saga`."""
+
+from __future__ import annotations
+
+from tests.lab.bugs.shape import Bug, Cases
+
+_SAGAS = Cases("sagas", 20)
+
+BUGS = (
+    Bug(
+        "undos run oldest first",
+        "the customer is refunded before the parcel is recalled",
+        "_runtime/operations/sagas/block.py",
+        "undo.order, reverse=True)",
+        "undo.order)",
+        _SAGAS,
+        r"is not the newest of",
+    ),
+    Bug(
+        "an inner block keeps its undos",
+        "the trip fails, and its hotel stays booked",
+        "_runtime/operations/sagas/supervisor.py",
+        "block.outer.undos.extend(block.undos)",
+        "pass",
+        _SAGAS,
+        r"and never ran|is not the newest of",
+    ),
+    Bug(
+        "undos do not wait for the work of their block",
+        "a slow charge goes through after its refund",
+        "_runtime/operations/sagas/rollback.py",
+        "await self._await_end_of(self._unfinished_in_body)",
+        "pass",
+        _SAGAS,
+        r"was at work|before the end of its child",
+    ),
+    Bug(
+        "a retry begins a block at its old positions",
+        "the bank ignores the second charge, and the refunded order is shipped",
+        "_runtime/operations/sagas/saga.py",
+        "attempt.history.saga_branch_at(position)",
+        "1",
+        _SAGAS,
+        r"belongs to undone work",
+    ),
+)
