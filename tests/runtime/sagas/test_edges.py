@@ -1,7 +1,7 @@
-"""Timeouts at the edges: the end of a block, and the end of its rollback."""
+"""Timeouts and cancels at the edges of a block, and at the end of its rollback."""
 
 from osprotocol import Timeout, testing
-from tests.runtime.sagas.effects import done, forget, gate, held, note, order, outage, question, start
+from tests.runtime.sagas.effects import done, fail, forget, gate, held, note, order, outage, question, start
 
 __all__ = ["forget"]
 
@@ -42,3 +42,25 @@ async def test_a_timed_out_run_fails_although_its_worker_stops_at_the_end_of_the
     async with testing.connect(path=tmp_path / "runs.db") as client:
         await client.clock.advance(10)
         assert (await client.get(run.id)).status == "failed"
+
+
+async def test_the_cleanup_replays_after_a_cancel_at_the_beginning_of_a_block():
+    async def code(ctx):
+        try:
+            await ctx.step(held, "check")
+            async with ctx.saga():
+                await ctx.step(note, "charge")
+        finally:
+            await ctx.step(note, "unlock")
+            await order(fail)(ctx)
+
+    outage.add("refund")
+    async with testing.connect(always_park=True) as client:
+        run = await start(client, code)
+        await run.pause()
+        gate("check").set()
+        await client.clock.settle()
+        await run.cancel()
+        await (await question(client, run)).respond("skip")
+        await client.clock.settle()
+        assert (await run.refresh()).status == "cancelled"

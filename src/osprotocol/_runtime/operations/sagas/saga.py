@@ -191,10 +191,8 @@ class EmbeddedSaga(Saga):
 async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
     """Wait at the edge's own position. A stop does not end a wait at a position that has an outcome."""
     branch.next_position()
-    try:
-        await attempt.pass_boundary(branch, durable=False)
-    finally:
-        branch.return_position()
+    await attempt.pass_boundary(branch, durable=False)
+    branch.return_position()  # not after a cancel: a replay would take the cleanup's first record for the edge
 
 
 def _misuse(call: Call, problem: str) -> InvalidOptionError:
