@@ -41,7 +41,10 @@ _ERRORS = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.
 def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked | None) -> str | None:
     """Apply the rules that an event can break."""
     match event.type:
-        case "run.cancelled":
+        case "saga.rolling-back" if data["cause"] == "cut-off":  # the cleanup ends here, and only undos follow
+            run.sagas.was_cut_off = True
+            return _skipped_cleanup(ledger, run)
+        case "run.cancelled" if not run.sagas.was_cut_off:
             return _skipped_cleanup(ledger, run)
         case "run.failed" if run.source is not None and "cannot retry because" in data["message"]:
             ledger.world.mark("two retries wanted one child run")

@@ -55,6 +55,7 @@ class Sagas:
     position_by_key: dict[str, str] = field(default_factory=dict)
     message: str | None = None
     has_timed_out: bool = False
+    was_cut_off: bool = False
     has_stopped_waiting: bool = False
 
     @property
