@@ -10,6 +10,7 @@ from typing import Any
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cancel_for_children
+from osprotocol._lifecycle.formats import STOPPED_WORK
 from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
@@ -236,7 +237,9 @@ async def _pass_boundary(child: _ChildCall, recorded: Recorded | None) -> None:
         child.id = decode(recorded.begun.value)["runId"]
         if child.branch.has_lost:
             child.withdraw()
-        if attempt.history.has_passed(after(child.position)):
+        is_cancel_ahead = attempt.history.cancel.at is not None and not attempt.cancellation.is_delivered
+        has_waited_until_cancel = is_cancel_ahead and recorded.format >= STOPPED_WORK
+        if attempt.history.has_passed(after(child.position)) and not has_waited_until_cancel:
             raise  # the code continued without it
 
 
