@@ -10,7 +10,7 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from osprotocol._lifecycle.positions import after, groups_around
+from osprotocol._lifecycle.positions import groups_around
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.branches import HostedCode
 from osprotocol._runtime.replay.cursor import ReplayCursor
@@ -36,7 +36,7 @@ class HostEnds:
     def __init__(self, cursor: ReplayCursor) -> None:
         self._cursor = cursor
         self._bounds_by_host: dict[HostedCode, tuple[int, _Span]] = {}
-        self._unstopped: set[HostedCode] = set()
+        self._last_event_by_unstopped: dict[HostedCode, int] = {}
         self._span_by_operation: dict[tuple[str, int], _Span] = {}
         for position, record in cursor.history.recorded.items():
             first, last = record.start_record.number, record.last.number
@@ -50,13 +50,16 @@ class HostEnds:
     def add(self, hosted: HostedCode, position: str) -> None:
         """Note that hosted code begins at a position."""
         own = self._span_by_operation.get(next(_levels_of(position)))
+        last_event = 0 if own is None else own.last
         following = self._span_behind(position)
         if following is not None:
-            self._bounds_by_host[hosted] = (0 if own is None else own.last), following
-            self._cursor.set_awaits_hosts(True)
-        has_successor = next(_levels_of(after(position))) in self._span_by_operation
-        if has_successor and not self._cursor.history.markers.has(position, Cleanup()):
-            self._unstopped.add(hosted)
+            self._bounds_by_host[hosted] = last_event, following
+        if not self._cursor.history.markers.has(position, Cleanup()):
+            self._last_event_by_unstopped[hosted] = last_event
+        self._tell_cursor()
+
+    def _tell_cursor(self) -> None:
+        self._cursor.set_awaits_hosts(bool(self._bounds_by_host or self._last_event_by_unstopped))
 
     def _span_behind(self, position: str) -> _Span | None:
         for branch, number in _levels_of(position):
@@ -68,8 +71,8 @@ class HostEnds:
     def remove(self, hosted: HostedCode) -> None:
         """Note that hosted code has ended."""
         self._bounds_by_host.pop(hosted, None)
-        self._unstopped.discard(hosted)
-        self._cursor.set_awaits_hosts(bool(self._bounds_by_host))
+        self._last_event_by_unstopped.pop(hosted, None)
+        self._tell_cursor()
 
     def let_catch_up(self) -> bool:
         """Give some turns to code that no group stopped, and that has all its outcomes. Return whether it gets any.
@@ -79,10 +82,9 @@ class HostEnds:
         expected = self._cursor.expected
         if expected is None:
             return False
-        last_events = (self._bounds_by_host[hosted][0] for hosted in self._unstopped)
-        if all(last >= expected.last.number for last in last_events):
+        if all(last >= expected.last.number for last in self._last_event_by_unstopped.values()):
             return False
-        return any(hosted.catches_up() for hosted in self._bounds_by_host)
+        return any(hosted.catches_up() for hosted in (*self._last_event_by_unstopped, *self._bounds_by_host))
 
     @property
     def is_any_late(self) -> bool:

@@ -68,11 +68,11 @@ class Supervisor:
         return next((self._blocks[group] for group in groups_around(position) if group in self._blocks), None)
 
     def is_being_undone(self, position: str) -> bool:
-        block = self._block_around(position)
-        while block is not None:
-            if block.position in self._rollbacks or f"{block.rollback}1" in self._attempt.history.recorded:
+        for group in groups_around(position):
+            block = self._blocks.get(group)
+            is_recorded = block is not None and f"{block.rollback}1" in self._attempt.history.recorded
+            if is_recorded or group in self._rollbacks:
                 return True
-            block = block.outer
         return False
 
     def open(self, position: str, branch: int) -> Block:
