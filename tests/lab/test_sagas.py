@@ -17,3 +17,8 @@ def test_a_stopped_branch_waits_for_its_child_until_the_cancel_in_a_replay_too()
 
 def test_halted_code_registers_no_undo_after_its_rollback() -> None:
     check_cases(sagas.HARNESS, range(1362, 1363))
+
+
+@pytest.mark.parametrize("number", [1083, 1999])
+def test_a_crash_does_not_end_a_stopped_inner_group_early(number: int) -> None:
+    check_cases(sagas.HARNESS, range(number, number + 1))

@@ -257,6 +257,10 @@ class Branch:
             self.is_shielded = self.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames))
             self.handles_cancel = not self.is_shielded and handles_cancel(self.code)
 
+    def let_step_finish(self) -> None:
+        """Exempt its current step from the stop, as if that were executing."""
+        self.is_shielded = True
+
     def note_cancel(self) -> None:
         """Note that it was stopped and gets its cancel now, so that it may call operations again."""
         self.cancelled_at = self.position

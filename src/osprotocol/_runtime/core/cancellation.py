@@ -29,7 +29,7 @@ from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL
-from osprotocol._runtime.stored.markers import Cleanup
+from osprotocol._runtime.stored.markers import Cleanup, FinishingStep
 from osprotocol._store.transaction import Operation
 
 STOPPED = "another branch has finished first or failed"
@@ -165,7 +165,8 @@ class Cancellation:
 
     async def wait_for_stop(self, branch: Branch) -> NoReturn:
         """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
-        if branch.is_stopped and self.is_held_back:
+        is_awaited_in_replay = self._journal.history.markers.has(branch.position, FinishingStep())
+        if branch.is_stopped and self.is_held_back and not is_awaited_in_replay:
             raise BranchStopped  # as in a replay, where the step does not begin again
         await self._scheduler.wait_on(branch, StopWait(), is_busy=not (self.is_held_back or self._gate.is_halted))
         raise AssertionError("only an exception ends this wait")

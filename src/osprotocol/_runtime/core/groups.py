@@ -13,6 +13,7 @@ from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
 from osprotocol._runtime.core.cancellation import STOPPED
 from osprotocol._runtime.core.cleanup import frames_of_branch, is_before_finally, is_in_cleanup, is_in_handler
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._runtime.stored.markers import FinishingStep
 
 
 def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
@@ -27,21 +28,43 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
     branches: Iterable[Branch] = list(attempt.scheduler.branches.values()) if only is None else (only,)
     for branch in branches:
         branch.note_stop()
-        if not branch.is_stopped or branch.step is not None or type(branch.wait) is Join:
-            continue
-        wait, position = branch.wait, branch.position
-        if branch.hosted is not None:
-            branch.hosted.stop()
-        elif branch.is_foreign:
-            attempt.cancellation.cancel_foreign_await(branch)
-        elif wait is not None and position in attempt.cancellation.draining:
-            if branch.has_lost:
-                attempt.cancellation.draining[position].withdraw()
-                attempt.agenda.withdraw(branch, wait)
-        elif wait is not None and not (wait.is_queued or attempt.journal.has_outcome(position)):
-            attempt.scheduler.throw(wait, BranchStopped())
+        if attempt.sagas is not None and branch.is_stopped:
+            _keep_step_through_crash(attempt, branch)
+        if branch.is_stopped and branch.step is None and type(branch.wait) is not Join:
+            _end_wait(attempt, branch)
     if group.is_race:
         attempt.worker.processes.stop_losers()
+
+
+def _end_wait(attempt: Attempt, branch: Branch) -> None:
+    wait, position = branch.wait, branch.position
+    if branch.hosted is not None:
+        branch.hosted.stop()
+    elif branch.is_foreign:
+        attempt.cancellation.cancel_foreign_await(branch)
+    elif wait is not None and position in attempt.cancellation.draining:
+        if branch.has_lost:
+            attempt.cancellation.draining[position].withdraw()
+            attempt.agenda.withdraw(branch, wait)
+    elif wait is not None and not (wait.is_queued or attempt.journal.has_outcome(position)):
+        attempt.scheduler.throw(wait, BranchStopped())
+
+
+def _keep_step_through_crash(attempt: Attempt, branch: Branch) -> None:
+    """Let the running step of a stopped branch in a nested group finish, even if that takes another pass.
+
+    If a replay dropped it, its group would end earlier than it did, and stop sagas beside it that have gone on.
+    """
+    is_nested = branch.parent is not None and branch.parent.group is not None
+    if not is_nested or host_of(branch.position) or attempt.claim.is_over:
+        return
+    if branch.step is not None:
+        attempt.journal.mark(branch.position, FinishingStep())
+    elif branch.operation == "ctx.step" and attempt.history.markers.has(branch.position, FinishingStep()):
+        recorded = attempt.history.recorded.get(branch.position)
+        has_ended = recorded is not None and (recorded.completed is not None or recorded.is_tentative)
+        if not has_ended:
+            branch.let_step_finish()
 
 
 def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:

@@ -27,6 +27,13 @@ class Cleanup:
 
 
 @dataclass(frozen=True)
+class FinishingStep:
+    """In a run with sagas, this step was executing when its branch was stopped. After a crash, it executes again."""
+
+    name: ClassVar[str] = "osprotocol finishing"
+
+
+@dataclass(frozen=True)
 class CountedDraws:
     """The run's random values derive from a counter, and not from their positions."""
 
@@ -189,6 +196,7 @@ class RepeatedCall:
 
 Marker: TypeAlias = (
     Cleanup
+    | FinishingStep
     | CountedDraws
     | UnreadAnswer
     | FirstStep
@@ -206,6 +214,7 @@ Marker: TypeAlias = (
 )
 _WITHOUT_FIELDS: tuple[Marker, ...] = (
     Cleanup(),
+    FinishingStep(),
     CountedDraws(),
     UnreadAnswer(),
     FirstStep(),

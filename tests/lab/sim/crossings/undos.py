@@ -148,7 +148,7 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         case "saga.rolled-back":
             _enter_undone(ledger, run, _block_of(event.position))
             if run.origin == "fork":  # it has copies of the rollbacks, but not of their requests
-                sagas.kept.update(data["skipped"])
+                sagas.owed = {name: block for name, block in sagas.owed.items() if name not in data["skipped"]}
                 sagas.skipped.update(data["skipped"])
         case "run.timed-out":
             sagas.has_timed_out = True
