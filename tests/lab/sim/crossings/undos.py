@@ -222,7 +222,7 @@ def wrong_successor(run: Run) -> str | None:
 
 def needless_rejection(ledger: Ledger, run: Run, error: Exception) -> str | None:
     """A rollback is no obstacle to a retry, unless force or a person has left something of it out."""
-    relatives = [other for other in ledger.runs() if other.ancestry[-1] in run.lineage]
+    relatives = [other for other in ledger.runs() if run.lineage[-1] in other.ancestry[-1].lineage]
     if run.seen.keys() & {"run.retried", "run.forked"} or any(other.cleanups for other in relatives):
         return None
     if any(other.sagas.has_skip or rules.may_be_forced(ledger, other) or not other.is_final for other in relatives):
