@@ -7,7 +7,7 @@ in the order in which the outcomes entered the journal. Live and replayed outcom
 from __future__ import annotations
 
 import contextvars
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cached_property
@@ -414,16 +414,16 @@ class Attempt:
         if cancellation.is_due():
             self._deliver_cancel(live=True)
         elif cancellation.is_held_back and not was_held_back:
-            self._stop_exposed_steps()
+            self.stop_steps(cancellation.exposed_steps())  # their code gets the cancel after the cleanup
             self.pump()
         elif was_held_back and not (self.scheduler.busy or self.scheduler.foreign):
             self.residence.rest()
 
-    def _stop_exposed_steps(self) -> None:
-        """Stop the steps outside of the cleanup now. Their code gets the cancel after it."""
+    def stop_steps(self, branches: Iterable[Branch]) -> None:
+        """Stop the steps that these branches execute, ahead of the run's cancel or timeout."""
         step_by_ref = {step.ref: step for step in self.worker.running.of(self.claim.key)}
         self.worker.running.record_now(step_by_ref.values())
-        for branch in self.cancellation.exposed_steps():
+        for branch in branches:
             assert branch.step is not None
             step_by_ref[branch.step].stop()
             self.scheduler.cancel_branch(branch)

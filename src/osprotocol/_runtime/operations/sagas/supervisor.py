@@ -131,12 +131,8 @@ class Supervisor:
         self._halted_by = cause
         self._stop_cleanup_clock()
         attempt.gate.halt()
-        step_by_ref = {step.ref: step for step in attempt.worker.running.of(attempt.claim.key)}
-        attempt.worker.running.record_now(step_by_ref.values())
-        for branch in attempt.scheduler.branches.values():
-            if branch.step is not None and not branch.rolls_back:
-                step_by_ref[branch.step].stop()
-                attempt.scheduler.cancel_branch(branch)
+        branches = attempt.scheduler.branches.values()
+        attempt.stop_steps(branch for branch in branches if branch.step is not None and not branch.rolls_back)
 
     def replay_halt(self) -> bool:
         cursor = self._attempt.cursor
