@@ -20,8 +20,9 @@ from langgraph.types import Command, GraphOutput, Interrupt
 from osprotocol._definition.options import approval_config
 from osprotocol._values.identity.copies import Copier
 from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
-from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
+from osprotocol.agents._langgraph.interrupts import answers_to
 from osprotocol.agents._langgraph.nodes import Rewriter
+from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.sending import GraphTranscript
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun

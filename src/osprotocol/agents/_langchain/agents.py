@@ -28,8 +28,8 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.guards import ToolGuards, refusal, tool_guards
 from osprotocol.agents._langchain.warnings import watch_embeddings
 from osprotocol.agents._langgraph.answers import matching_nodes, unmatched
-from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import model_call
+from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, call_of, messages_in, node_sender, sender
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.stopping import note_result

@@ -27,7 +27,8 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.agents import turn_of, with_turn
 from osprotocol.agents._langchain.model import content_of
 from osprotocol.agents._langgraph.answers import matching_nodes
-from osprotocol.agents._langgraph.interrupts import Scratch, answers_to
+from osprotocol.agents._langgraph.interrupts import answers_to
+from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.stopping import save_stopped
 from osprotocol.agents._langgraph.store import StepStore

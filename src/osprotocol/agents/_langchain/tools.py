@@ -30,8 +30,8 @@ from osprotocol.agents._langchain.graphs import FROM_GRAPH
 from osprotocol.agents._langchain.model import step_name_of
 from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
-from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import Visit
+from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.threads import Thread

@@ -26,9 +26,9 @@ from osprotocol._runtime.adapters import workflow_run
 from osprotocol.agents._hosted import is_hosted, key_prefix, setting, takes_new_path, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.config import SCRATCHPAD, SEND, intercepting, options_of, using
-from osprotocol.agents._langgraph.interrupts import Scratch
 from osprotocol.agents._langgraph.keys import caller, model_call, note, with_all_tools
 from osprotocol.agents._langgraph.savers import NodeSaver
+from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.threads import RESUME, Questions, Thread
 from osprotocol.errors import WorkflowDefinitionError

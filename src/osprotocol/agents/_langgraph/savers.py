@@ -9,7 +9,7 @@ from typing import Any
 from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver
 
 from osprotocol._values.identity.copies import Copier
-from osprotocol.agents._langgraph.interrupts import Scratch
+from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.threads import Questions, Thread, interrupts_in
 from osprotocol.errors import WorkflowDefinitionError
 
