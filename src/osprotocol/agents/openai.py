@@ -30,6 +30,7 @@ from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import StepSettings, label_of, warn, workflow_context
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai import guardrails, models, runner, tools
+from osprotocol.agents._openai.probe import require_proxied_tools
 from osprotocol.agents._openai.scope import Options, Scope, scope
 from osprotocol.agents._openai.sessions import problem_of, save_stopped
 from osprotocol.agents._openai.streamed import StreamedRun
@@ -118,6 +119,7 @@ async def _run(
     options: dict[str, Any],
     run_once: Callable[..., Awaitable[RunResult]],
 ) -> RunResult:
+    require_proxied_tools()
     if options.get("session") is not None and (problem := problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
     given = options.pop("run_config", None)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable
+from contextvars import ContextVar
 from dataclasses import fields
 from typing import Any
 
@@ -18,6 +19,8 @@ from osprotocol.agents._openai.scope import Scope, current_scope
 Substitute = Callable[[Scope, Any, Any], Any]
 """What the SDK gets, for the object that it reads from and the value of the attribute."""
 _substitutes_by_class: dict[type, dict[str, Substitute]] = {}
+probe_substitute: ContextVar[Callable[[Any, str, Any], Any] | None] = ContextVar("osprotocol_probe", default=None)
+"""What the SDK gets in the probe, for the object, and the name and value of the attribute."""
 
 
 class Proxy:
@@ -71,9 +74,14 @@ def _intercept(cls: Any, substitutes: dict[str, Substitute]) -> None:
 
     def __getattribute__(self: Any, name: str) -> Any:
         value = read(self, name)
-        if name not in substitutes or (scope := current_scope()) is None:
+        if name not in substitutes:
             return value
         is_sdk = sys._getframe(1).f_globals.get("__name__", "").startswith("agents.")
-        return substitutes[name](scope, self, value) if is_sdk else value
+        if not is_sdk:
+            return value
+        if (scope := current_scope()) is not None:
+            return substitutes[name](scope, self, value)
+        probe = probe_substitute.get()
+        return value if probe is None else probe(self, name, value)
 
     cls.__getattribute__ = __getattribute__

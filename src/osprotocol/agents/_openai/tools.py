@@ -46,7 +46,15 @@ from pydantic_core import to_jsonable_python
 from osprotocol._runtime.adapters import PastOperation
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._decisions import Outcome
-from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
+from osprotocol.agents._hosted import (
+    as_step,
+    host_records,
+    is_old_journal,
+    running_step,
+    settings_of,
+    step_records,
+    warn,
+)
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._openai.guardrails import as_filtered, earlier_rejection, objection_to
 from osprotocol.agents._openai.models import dump_usage, load_usage
@@ -236,6 +244,8 @@ class _FunctionInSteps(Proxy):
         return inspect.Signature()
 
     async def __call__(self, context: ToolContext[Any], text: str) -> Any:
+        if running_step() is not None:  # the SDK has wrapped this proxy, and the call of its wrapper is the step
+            return await self._target(context, text)
         tool = self._owner
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
         agent, record = _agent_of(tool), self._scope.record_of(call)
