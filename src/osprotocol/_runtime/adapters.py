@@ -20,10 +20,12 @@ from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.retry_after import delay_us_of
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of
+from osprotocol._lifecycle.spending import is_limited
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import TOPIC, Arguments, Scope
 from osprotocol._runtime.closures import Variables, VariableSearch
+from osprotocol._runtime.compat.old_journals import counts_draws
 from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try, has_only_verdicts_after
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.pools.parts import StepParts
@@ -99,6 +101,16 @@ class WorkflowRun:
     def is_past_journal(self) -> bool:
         """Whether nothing in the journal shows that an earlier pass has come this far."""
         return self._attempt.journal.is_new(None) and not self.has_more_to_replay
+
+    @property
+    def may_lack_verdicts(self) -> bool:
+        """Whether a release up to 0.2.0, which stored none, may have executed a part of the run."""
+        return not counts_draws(self._attempt.history, self._attempt.claim.state)
+
+    @property
+    def has_budget(self) -> bool:
+        """Whether a budget limits it: its own, or that of a run above it."""
+        return is_limited(self._attempt.claim.state.policy)
 
     def past_operations(self) -> Iterator[PastOperation]:
         """Yield the operations that have a position in the journal."""

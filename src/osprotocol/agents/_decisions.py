@@ -10,7 +10,7 @@ from osprotocol._runtime.adapters import NextCall, current_host
 from osprotocol.agents._hosted import workflow_context
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.consent import Decision, _apply, _rejection_notice, ask
-from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, _restrictions, _rule_in, names, rule_for
 
 ALLOW_ALL: Policy = {"*": Allow()}
 """The policy of an agent that has none."""
@@ -33,6 +33,22 @@ class Outcome(NamedTuple):
 def may_hold(policy: Policy, tool: str) -> bool:
     """Whether a policy may do anything but allow a new call of a tool."""
     return callable(policy) or not isinstance(rule_for(policy, tool, {}), Allow)
+
+
+def has_rule(policy: Policy, tool: str) -> bool:
+    """Whether a policy says anything about a tool, instead of leaving it to the default."""
+    return callable(policy) or _rule_in(policy, tool) is not None
+
+
+def singles_out(policy: Policy, tool: str, arguments: dict[str, Any]) -> bool:
+    """Whether a policy names a tool, or restricts it with another key than ``*``."""
+    return names(policy, tool, arguments) or (not callable(policy) and any(_restrictions(policy, (tool,))))
+
+
+def rule_with_aliases(policy: Policy, tool: str, aliases: list[str], arguments: dict[str, Any]) -> Allow | Ask | Deny:
+    """The rule for a call of a tool that has several names. A pattern may match any of them."""
+    rule = None if callable(policy) else _rule_in(policy, tool, *aliases)
+    return rule or rule_for(policy, tool, arguments)
 
 
 def current_rule(policy: Policy, tool: str, arguments: dict[str, Any], *, is_guarded: bool) -> Allow | Ask | Deny:

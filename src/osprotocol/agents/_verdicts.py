@@ -139,7 +139,18 @@ class Verdict:
         is_about_to_run = isinstance(current, Allow) and self._form and not history.is_over
         if is_about_to_run and self._run.is_passed_by_release():
             return Ask(message=f"Allow {self.tool}? A guard may have blocked this call before an upgrade.")
+        if history.is_over and (literal := self._rule_before_patterns()) is not None:
+            return literal
         return Allow() if history.has_begun and not history.questions else current
+
+    def _rule_before_patterns(self) -> Allow | Deny | None:
+        """Return the rule that a release up to 0.2.0 applied without a trace, if a pattern overrules it today."""
+        assert self._run is not None
+        if callable(self._policy) or not self._run.may_lack_verdicts:
+            return None
+        literal = self._policy.get(self.tool, self._policy.get("*"))
+        is_overruled = literal != rule_for(self._policy, self.tool, self.arguments)
+        return literal if is_overruled and isinstance(literal, Allow | Deny) else None
 
     def _history_here(self, arguments: dict[str, Any]) -> History:
         """Return the history of a call whose step only the user's code knows."""

@@ -63,7 +63,8 @@ async def consent(
     Args:
         ctx: the context of the workflow.
         policy: a mapping from tool names to rules, such as ``{"search": Allow(), "refund": Ask(), "*": Deny("no")}``.
-            ``*`` matches all other tools; without it, they need an approval. Or a function that takes the tool's name
+            ``*`` matches all other tools; without it, they need an approval. `Ask` and `Deny` also take patterns such
+            as ``"db_*"``: an exact name wins, or else the strictest match. Or a function that takes the tool's name
             and arguments and returns a rule. A call keeps its rule on replay, but a new `Deny` stops it unless
             the run has gone on since.
         tool: the name of the tool.

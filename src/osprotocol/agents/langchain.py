@@ -28,7 +28,7 @@ from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 
 from osprotocol.agents._calls import CallRecord, has_lone_verdicts
-from osprotocol.agents._decisions import ALLOW_ALL, Outcome, decide, edit_notice, stop_if_removed
+from osprotocol.agents._decisions import ALLOW_ALL, Outcome, decide, edit_notice, singles_out, stop_if_removed
 from osprotocol.agents._hosted import (
     StepSettings,
     host_records,
@@ -47,7 +47,7 @@ from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._verdicts import History, Verdict
-from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError
 
 __all__ = ["Durable", "durable_model"]
@@ -242,7 +242,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         ):
             return True
         is_held = not isinstance(rule_for(self._rules, call["name"], call["args"]), Allow)
-        return is_held and (guards is not None or names(self._rules, call["name"], call["args"]))
+        return is_held and (guards is not None or singles_out(self._rules, call["name"], call["args"]))
 
     def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> History:
         name, id = request.tool_call["name"], request.tool_call["id"]

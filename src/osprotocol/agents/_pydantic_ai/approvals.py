@@ -22,7 +22,16 @@ from pydantic_ai.tools import (
 from pydantic_core import ValidationError, to_json, to_jsonable_python
 
 from osprotocol._lifecycle.schema import problems_in, problems_of
-from osprotocol.agents._decisions import ALLOW_ALL, Outcome, current_rule, decide, may_hold, stop_if_removed
+from osprotocol.agents._decisions import (
+    ALLOW_ALL,
+    Outcome,
+    current_rule,
+    decide,
+    has_rule,
+    may_hold,
+    rule_with_aliases,
+    stop_if_removed,
+)
 from osprotocol.agents._hosted import host_records, is_hosted_recorded, is_replaying, step_records
 from osprotocol.agents._pydantic_ai.outputs import function_of
 from osprotocol.agents._pydantic_ai.run import AgentRun, call_of, run_of
@@ -68,7 +77,7 @@ class Approvals:
         is_repeated = (guards := guards_of(ctx)) is not None and guards.repeats(_as_json(args))
         if which in run.decided or is_repeated:
             return  # people have decided, perhaps before an earlier try
-        is_named = callable(policy) or (ctx.tool_call_approved and (call.tool_name in policy or "*" in policy))
+        is_named = callable(policy) or (ctx.tool_call_approved and has_rule(policy, call.tool_name))
         if callable(policy) and run.is_from_release and not ctx.tool_call_approved:
             raise ApprovalRequired  # releases held every call, and their journals have the steps in that order
         if not (is_named or (call.tool_name in run.marked and not ctx.tool_call_approved)):
@@ -190,9 +199,9 @@ class Approvals:
             UserError: people must decide, and no workflow runs the agent.
         """
         run, call, tool = run_of(ctx), context.tool_call, context.tool_def
+        aliases = [alias for alias in (tool and tool.name, function_of(ctx, context, output, ())) if alias]
         if ctx.partial_output:
-            is_allowed = isinstance(rule_for(self._policy, name, _output_arguments(context, output)), Allow)
-            if is_allowed:
+            if isinstance(rule_with_aliases(self._policy, name, aliases, _output_arguments(context, output)), Allow):
                 return output
             raise ModelRetry("The call is not complete.")  # the stream skips this part
         key = f"{run.label} {ctx.tool_call_id} {name}"
@@ -200,7 +209,7 @@ class Approvals:
         arguments, schema = _output_arguments(context, output), None
         if call is not None and tool is not None:
             arguments, schema = _arguments(call, arguments, tool.parameters_json_schema)
-        rule = rule_for(self._policy, name, arguments)
+        rule = rule_with_aliases(self._policy, name, aliases, arguments)
         if is_done and isinstance(rule, Ask) and not is_hosted_recorded(key):
             rule = Allow()
         verdict = Verdict(
