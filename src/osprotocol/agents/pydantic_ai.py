@@ -19,6 +19,7 @@ from pydantic_ai.capabilities import (
     AbstractCapability,
     CombinedCapability,
     RawOutput,
+    RawToolArgs,
     ValidatedToolArgs,
     WrapOutputProcessHandler,
     WrapRunHandler,
@@ -203,6 +204,12 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     def get_wrapper_model(self, model: Model) -> Model | None:
         step = running_step()
         return None if step is None else AskedInStep(model, step, current_run.get() or AgentRun())
+
+    async def before_tool_validate(
+        self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: RawToolArgs
+    ) -> RawToolArgs:
+        run_of(ctx).called[call.tool_name] = tool_def
+        return await super().before_tool_validate(ctx, call=call, tool_def=tool_def, args=args)
 
     async def wrap_tool_execute(
         self,

@@ -101,10 +101,7 @@ class Approvals:
         differing = [name for name, value in approved.items() if actual.get(name, value) != value]
         if not differing or not isinstance(first.rule, Ask) or first.is_from_release:
             return
-        assert ctx.tool_manager is not None
-        validator, expected = (ctx.tool_manager.tools or {})[call.tool_name].args_validator, approved
-        with suppress(ValidationError):
-            expected = _as_json(validator.validate_json(to_json(approved), context=ctx.validation_context))
+        expected = _converted(ctx, tool, approved)
         changed = {name: actual[name] for name in differing if actual[name] != expected.get(name)}
         if changed:
             key, arguments = f"{_key(run, call)} changed", approved | changed
@@ -142,7 +139,7 @@ class Approvals:
         answered_by: dict[str, str] = {}
 
         async def answer_one(call: ToolCallPart) -> None:
-            tool = ctx.tools[call.tool_name]
+            tool = ctx.tools.get(call.tool_name) or run.called[call.tool_name]
             validated = requests.validated_args.get(call.tool_call_id, {})
             arguments, schema = _arguments(call, validated, tool.parameters_json_schema)
             # The policy holds no call that it allows, so the tool has asked.
@@ -251,6 +248,15 @@ def _key(run: AgentRun, call: ToolCallPart) -> str:
 
 def _as_json(value: Any) -> Any:
     return to_jsonable_python(value, serialize_unknown=True, bytes_mode="base64")
+
+
+def _converted(ctx: RunContext[Any], name: str, arguments: dict[str, Any]) -> Any:
+    """Arguments as the types of a tool convert them; unchanged if they do not fit, or code mode hides the tool."""
+    assert ctx.tool_manager is not None
+    if (tool := (ctx.tool_manager.tools or {}).get(name)) is not None:
+        with suppress(ValidationError):
+            return _as_json(tool.args_validator.validate_json(to_json(arguments), context=ctx.validation_context))
+    return arguments
 
 
 def _arguments(

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from pydantic_ai.messages import INTERRUPTED_TOOL_RETURN_CONTENT, ModelMessage, ToolCallPart, ToolReturnPart
-from pydantic_ai.tools import RunContext
+from pydantic_ai.tools import RunContext, ToolDefinition
 
 from osprotocol._runtime.adapters import workflow_run
 from osprotocol.agents._calls import Call, Response
@@ -28,6 +28,7 @@ class AgentRun:
         is_from_release: whether a release up to 62416b8 has stored the answer to that request.
         decided: the verdicts and arguments of allowed calls that have not begun, by (turn, id, tool).
         held: the verdicts on the calls that wait for a decision, likewise.
+        called: the tools that were called, by name. Code mode hides its tools from the context of a handler.
         marked: the tools that require an approval only because of the policy.
         notices: by the id of a call, what the model has yet to be told about it.
         output_kind: which member of a union of outputs the model has picked in its last text.
@@ -45,6 +46,7 @@ class AgentRun:
     is_from_release: bool = False
     decided: dict[tuple[int, str, str], tuple[Verdict, dict[str, Any]]] = field(default_factory=dict)
     held: dict[tuple[int, str, str], Verdict] = field(default_factory=dict)
+    called: dict[str, ToolDefinition] = field(default_factory=dict)
     marked: set[str] = field(default_factory=set)
     notices: dict[str | None, str] = field(default_factory=dict)
     output_kind: str | None = None
