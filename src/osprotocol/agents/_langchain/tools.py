@@ -32,10 +32,12 @@ from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
 from osprotocol.agents._langgraph.keys import Visit
 from osprotocol.agents._langgraph.scratch import Scratch
+from osprotocol.agents._langgraph.servers import server_of
 from osprotocol.agents._langgraph.state import digest_of
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._mcp_sessions import call_on, note_finished_call
 from osprotocol.context import Context, current_context
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -97,6 +99,7 @@ class ToolStep(WithEffects):
             await self._replay()
             raise
         await self._replay()
+        note_finished_call(server_of(self._request.tool))
         if not isinstance(found, dict) or not found.keys() & {"result", "interrupt", "parent"}:
             return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])  # a person said what it gave
         visit.load(found)
@@ -137,7 +140,7 @@ class ToolStep(WithEffects):
                 self._noting_messages(),
                 self._observed(errors, expose) as request,
             ):
-                result = await self._handler(request)
+                result = await call_on(server_of(request.tool), partial(self._handler, request))
         except ParentCommand as jump:
             return {"parent": jump.args[0]}
         except GraphInterrupt as stop:

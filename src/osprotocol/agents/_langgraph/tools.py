@@ -20,9 +20,11 @@ from osprotocol.agents._hosted import setting, this_run
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.keys import Calls, ModelCall, model_call
+from osprotocol.agents._langgraph.servers import server_of
 from osprotocol.agents._langgraph.state import digest_of, with_state, without_state
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._mcp_sessions import call_on
 
 # Its public hook, awrap_tool_call, would displace a sync guard and turn unhandled errors into results.
 require_internal(hasattr(ToolNode, "_arun_one"), "langgraph-prebuilt", "ToolNode._arun_one")
@@ -53,7 +55,8 @@ class NodeTools:
 
         def begin(asked: Any, *args: Any) -> Awaitable[Any]:  # for all calls, before the first one runs
             call = self._find(f"{next(places)} {digest_of([asked['name'], asked['args']])}", asked)
-            return self._result(call, partial(node._arun_one, asked, *args), state, tasks)
+            server = server_of(node.tools_by_name.get(asked["name"]))
+            return self._result(call, partial(call_on, server, partial(node._arun_one, asked, *args)), state, tasks)
 
         own._arun_one, own.afunc = begin, MethodType(node.afunc.__func__, own)
         try:

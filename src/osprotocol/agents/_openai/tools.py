@@ -56,10 +56,12 @@ from osprotocol.agents._hosted import (
     warn,
 )
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._mcp_sessions import call_on, note_finished_call
 from osprotocol.agents._openai.guardrails import as_filtered, earlier_rejection, objection_to
 from osprotocol.agents._openai.models import dump_usage, load_usage
 from osprotocol.agents._openai.proxies import Proxy, awaited, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall, current_scope, scope
+from osprotocol.agents._openai.servers import server_of
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InvalidOptionError
@@ -267,6 +269,7 @@ class _FunctionInSteps(Proxy):
             output = await step.run(
                 lambda: self._invoke(step, _with_arguments(context, text), text), is_filtered=is_filtered
             )
+            note_finished_call(server_of(tool))
         shown = as_filtered(record, tool, output)
         if not tool.tool_output_guardrails:  # or else the model may not be meant to see it
             self._scope.outputs[call.id] = shown
@@ -276,7 +279,8 @@ class _FunctionInSteps(Proxy):
         tool = self._owner
         if step.settings.get("retry"):
             tool = _raising(tool, step)
-        return await invoke_function_tool(function_tool=tool, context=context, arguments=text)
+        invoke = partial(invoke_function_tool, function_tool=tool, context=context, arguments=text)
+        return await call_on(server_of(self._owner), invoke)
 
     async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Outcome) -> Any:
         """An agent as a tool is no step, but makes its own."""

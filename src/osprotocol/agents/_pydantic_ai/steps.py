@@ -34,7 +34,7 @@ from pydantic_ai.exceptions import (
     ToolRetryError,
     UserError,
 )
-from pydantic_ai.tools import RunContext
+from pydantic_ai.tools import RunContext, ToolDefinition
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 from pydantic_core import to_jsonable_python
 
@@ -51,8 +51,10 @@ from osprotocol.agents._hosted import (
     warn,
 )
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._mcp_sessions import call_on, note_finished_call
 from osprotocol.agents._pydantic_ai.context import ContextChanges
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
+from osprotocol.agents._pydantic_ai.servers import server_of
 from osprotocol.agents._pydantic_ai.values import AsJson
 from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
@@ -94,7 +96,7 @@ class Steps(CallableOperationBackend[StepSettings]):
         cache_key: tuple[object, ...],
         config: StepSettings,
     ) -> object:
-        ctx = next((part for part in cache_key if isinstance(part, RunContext)), None)
+        ctx = _part_of(cache_key, RunContext)
         run = (current_run.get() or AgentRun()) if ctx is None else run_of(ctx)
         # Not the rest of the key: messages have times, which are others on replay.
         call = [
@@ -123,11 +125,13 @@ class Steps(CallableOperationBackend[StepSettings]):
             run.model_step, run.is_from_release = name, answer.pop(_FORMAT, None) is None
             return answer
         # Pydantic AI itself stores the usage of a capability's operation.
-        changes = ContextChanges(ctx) if ctx is not None and isinstance(operation_id, ToolsetCallToolId) else None
-        if ctx is not None and changes is not None:
-            arguments = next((part for part in cache_key if isinstance(part, dict)), None)
-            return await _tool_step(ctx, name, call, body, config, changes, arguments)
-        return await _step(name, call, body, config, run.deps, changes, content=run.label if ctx is None else None)
+        if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
+            return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
+        server = server_of(_part_of(cache_key, ToolsetTool, ToolDefinition), operation_id.toolset_id)
+        body = partial(call_on, server, body)
+        stored = await _tool_step(ctx, name, call, body, config, ContextChanges(ctx), _part_of(cache_key, dict))
+        note_finished_call(server)
+        return stored
 
     async def call_function(
         self,
@@ -166,6 +170,10 @@ class Steps(CallableOperationBackend[StepSettings]):
 
     def execution_attempt(self) -> int:
         return current_step().attempt
+
+
+def _part_of(key: tuple[object, ...], *kinds: type) -> Any:
+    return next((part for part in key if isinstance(part, kinds)), None)
 
 
 class ToolGuards(Guards):
@@ -330,9 +338,11 @@ class InSteps(WrapperToolset[Any]):
     ) -> Any:
         if tool.tool_def.durable is False:
             return await self.wrapped.call_tool(name, tool_args, ctx, tool)
-        return await self.steps.call_function(
-            ctx, name, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool), None, tool_args
-        )
+        server = server_of(tool, self.wrapped.id)
+        body = partial(call_on, server, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool))
+        result = await self.steps.call_function(ctx, name, body, None, tool_args)
+        note_finished_call(server)
+        return result
 
 
 class _Names(JournalOperationNamer):
