@@ -488,13 +488,13 @@ class Execution(Generic[R_co]):
         by: str | None = None,
         seen: str | None = None,
     ) -> Request:
-        """Approve a request of this run, and return the updated request.
+        """Approve a request of this run, and return the updated request. A graph's ``interrupt()`` returns True.
 
         Args:
             reason: recorded with the vote.
             value: approve this instead of the payload. Possible if the approval was requested with ``edit=``. Earlier
                 votes no longer count.
-            request_id: the request. Default: the only open approval of the run.
+            request_id: the request. Default: the only open approval of the run, or else its only open interrupt.
             by: who votes. Default: `Client.person`. Each person has one vote.
             seen: `request.seen` of the request that the person saw. If the request has changed, the vote is rejected.
                 Required after an approver changed the payload, unless you pass the same `value`.
@@ -520,7 +520,7 @@ class Execution(Generic[R_co]):
         by: str | None = None,
         seen: str | None = None,
     ) -> Request:
-        """Reject a request of this run. See `approve`."""
+        """Reject a request of this run. A graph's ``interrupt()`` returns False. See `approve`."""
         return await self._responder.vote(False, reason, request_id, by, seen)
 
     async def respond(

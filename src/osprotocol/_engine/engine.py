@@ -17,7 +17,7 @@ from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.pausing import set_paused
 from osprotocol._engine.pruning import Prune
-from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
+from osprotocol._engine.runs import interrupts, overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import accept, accept_many, accept_within
@@ -400,6 +400,7 @@ class EmbeddedEngine:
             has_successor = run.successor is not None
             if not run.id.startswith(run_id):
                 raise RunNotFoundError(run_id)  # it was deleted, and its key was reused
+            interrupts.check_no_approval_below(transaction, run, command)
             try:
                 decision = transaction.apply(key, keyed_command, request_id, who)
             except (RequestNotFoundError, InvalidTransitionError):
@@ -408,6 +409,7 @@ class EmbeddedEngine:
                 raise
             if decision.error is not None:
                 rejections.append(decision.error)
+            interrupts.log_answer(transaction, command, decision)
             return decision.state, decision.reply
 
         is_synced = isinstance(command, _SYNCED_COMMANDS)

@@ -355,7 +355,7 @@ class Withdraw(NamedTuple):
 
 
 class Vote(NamedTuple):
-    """One person's yes or no. `request_id` None means the only open approval.
+    """One person's yes or no. `request_id` None means the only open approval, or else the only open interrupt.
 
     `channel` is where a program could vote without that person: the request has to allow it. `value` is JSON of what is
     approved, if that is not what was asked about. `eligibility` is what the store says of them, not they.

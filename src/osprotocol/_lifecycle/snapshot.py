@@ -8,10 +8,10 @@ from typing import Any, cast
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.eligibility import required_approvals_of
+from osprotocol._lifecycle.interrupts import shown_schema
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.retries import retry_of
 from osprotocol._lifecycle.rules import parse_rules
-from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
@@ -214,7 +214,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         original=decode(state.payload) if is_edited else None,
         digest=state.digest,
         revision=state.revision,
-        schema=None if state.schema is None else as_shown(decode(state.schema)),
+        schema=None if state.schema is None else shown_schema(state),
         approvers=tuple(decode(state.approvers)),
         not_by=rules.not_by,
         four_eyes=rules.four_eyes,

@@ -34,6 +34,7 @@ from osprotocol._lifecycle.eligibility import (
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._lifecycle.holds import RESTORED, attention_for, is_undo_request, meant_by
+from osprotocol._lifecycle.interrupts import AnyRequest, counts_as, open_requests_for
 from osprotocol._lifecycle.notices import (
     with_problem,
 )
@@ -103,12 +104,18 @@ def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str,
         raise RequestClosedError(run_id, request_id, status, decided_by(status, answered))
 
 
+def ambiguity(run_id: str, candidates: Sequence[AnyRequest], kinds: tuple[str, ...]) -> AmbiguousRequestError:
+    """Return the error for an answer for these kinds that may mean several requests."""
+    kind = kinds[0] if candidates[0].kind in kinds else candidates[0].kind
+    return AmbiguousRequestError(run_id, "", kind, tuple(request.id for request in candidates))
+
+
 def _find_request(transition: Transition, request_id: str | None, kinds: tuple[str, ...]) -> RequestState:
     state, kind = transition.state, kinds[0]
     if request_id is None:
-        candidates = [request for request in state.requests if request.is_open and request.kind in kinds]
+        candidates = open_requests_for(state.requests, kinds)
         if len(candidates) > 1:
-            raise AmbiguousRequestError(state.id, "", kind, tuple(request.id for request in candidates))
+            raise ambiguity(state.id, candidates, kinds)
         if not candidates:
             if state.is_final:
                 raise transition.rejection(f"answer its {kind}")
@@ -116,7 +123,7 @@ def _find_request(transition: Transition, request_id: str | None, kinds: tuple[s
         return candidates[0]
     for request in state.requests:
         if request.id == request_id:
-            if request.kind not in kinds:
+            if not counts_as(request, kinds):
                 raise RequestNotFoundError(state.id, request_id, kind, request.kind)
             return request
     raise RequestNotFoundError(state.id, request_id, kind)
@@ -173,6 +180,33 @@ def _response_record(
 
 def vote(transition: Transition, command: Vote) -> None:
     found = _find_request(transition, command.request_id, ("approval",))
+    if found.kind == "input":
+        _vote_on_interrupt(transition, found, command)
+    else:
+        _vote_on_approval(transition, found, command)
+
+
+def _vote_on_interrupt(transition: Transition, found: RequestState, command: Vote) -> None:
+    """Answer with True or False. It is stored like any answer to an input, so workers of every release read it."""
+    if command.value is not None:
+        problem = "approve answers an interrupt with True, and takes no value; use respond for another answer"
+        raise InvalidAnswerError(transition.state.id, found.id, (("$", problem),))
+    answer = encode(command.approved)
+    key = command.eligibility.key
+    has_answered = any(key(response["by"]) == key(command.by) for response in decode(found.responses))
+    if has_answered and found.answer == answer:
+        transition.reply = found
+        return
+    if _ready_to_answer(transition, command, ("approval",), command.seen) is None:
+        return
+    request = escalate_if_due(transition, found)
+    slot = _voter_slot(transition, request, command)
+    answer = _checked_answer(transition, request, request.schema or "{}", answer)
+    response = _response_record(transition, slot, command.by, None, command.reason)
+    _close_with_answer(transition, request, response, answer, {"reason": command.reason})
+
+
+def _vote_on_approval(transition: Transition, found: RequestState, command: Vote) -> None:
     command = edits.with_current_fields(found, command)
     version = edits.version_meant(found, command)
     ready = _ready_to_answer(transition, command, ("approval",), version)

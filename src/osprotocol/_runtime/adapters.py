@@ -34,6 +34,7 @@ from osprotocol._runtime.hosting.hosted import Hosted, hosting
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
 from osprotocol._runtime.operations.context import recorded_value
+from osprotocol._runtime.operations.inputs import InterruptAnswer as InterruptAnswer
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.step_retries import NOT_BEFORE
 from osprotocol._runtime.operations.tool_calls import MarkerStorage, next_storage

@@ -156,6 +156,8 @@ class Request(Wire):
     async def approve(self, reason: str | None = None, *, value: Any = None, by: str | None = None) -> Request:
         """Approve this request, and return the updated request. If the request has changed, the vote is rejected.
 
+        It also answers a graph's ``interrupt()`` with True, if that has no schema or asks for a boolean.
+
         Args:
             reason: recorded with the vote.
             value: approve this instead of the payload. Possible if the approval was requested with ``edit=``. Earlier
@@ -170,12 +172,12 @@ class Request(Wire):
             NotAnApproverError: the person may not vote on this request.
             VoteConflictError: the person has already voted differently.
             InvalidAnswerError: the value is not valid, or the payload cannot be changed.
-            RequestNotFoundError: the request is not an approval.
+            RequestNotFoundError: the request is neither an approval nor such an interrupt.
         """
         return await self._answered_by.vote(True, reason, self.id, by, self.seen, value=value)
 
     async def reject(self, reason: str | None = None, *, by: str | None = None) -> Request:
-        """Reject this request. See `approve`."""
+        """Reject this request, or answer an interrupt with False. See `approve`."""
         return await self._answered_by.vote(False, reason, self.id, by, self.seen)
 
     async def respond(self, value: Any, *, by: str | None = None) -> Request:

@@ -11,6 +11,7 @@ from typing import Any, Literal, Self
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._foundation.tasks import start_task
+from osprotocol._lifecycle.interrupts import counts_as
 from osprotocol.client import Client
 from osprotocol.engine import is_for
 from osprotocol.errors import OSProtocolError, RequestNotFoundError, RunNotFoundError
@@ -34,7 +35,10 @@ class _Line:
     left: int | None
 
     def fits(self, request: Request) -> bool:
-        if self.left == 0 or request.kind not in _KINDS[self.action]:
+        kinds = _KINDS[self.action]
+        # An interrupt may ask for anything, so only a line that names its prompt votes on it.
+        is_of_kind = counts_as(request, kinds) if self.prompt else request.kind in kinds
+        if self.left == 0 or not is_of_kind:
             return False
         if isinstance(self.prompt, re.Pattern):
             return self.prompt.search(request.prompt) is not None
@@ -85,7 +89,8 @@ class Person:
         """Add an answer that approves matching requests.
 
         Args:
-            prompt: a substring of the request's prompt, or a compiled pattern to search for. Default: any prompt.
+            prompt: a substring of the request's prompt, or a compiled pattern to search for. Default: any approval.
+                With a prompt, it also answers a graph's ``interrupt()``.
             reason: recorded with the vote.
             value: approve this instead of the payload.
             after: how long the person takes to answer, in virtual time: seconds, or a timedelta.

@@ -11,6 +11,7 @@ from pydantic import BaseModel
 from osprotocol import ApprovalConfig, Budget, Context, File, Link, current_step, step, workflow
 from osprotocol._lifecycle import commands as c
 from osprotocol.protocol.request import Request
+from tests.people.interrupts import pay
 from tests.server.agents.calls import FORMS, TASKS, Plan, a2a, agents, call, mcp, text_of
 from tests.server.security.world import World
 
@@ -134,3 +135,16 @@ async def test_an_agent_approves_with_changes(shape: str) -> None:
         message = {"messageId": "m", "role": "ROLE_USER", "taskId": request.run_id, "parts": [{"data": data}]}
         task = (await a2a(made, "clerk", "SendMessage", message=message))["task"]
         assert task["artifacts"][0]["parts"] == [{"data": {"usd": 3}}]
+
+
+@pytest.mark.parametrize("channel", ["mcp", "a2a"])
+async def test_a_decision_answers_an_interrupt(channel: str) -> None:
+    async with agents() as made:
+        request = await made.question(await made.start("clerk", pay.name, {}))
+        given = {"request": request.id, "decision": "reject"}
+        if channel == "mcp":
+            await call(made, "clerk", "answer", **given)
+        else:
+            message = {"messageId": "1", "role": "ROLE_USER", "taskId": request.run_id, "parts": [{"data": given}]}
+            await a2a(made, "clerk", "SendMessage", message=message)
+        assert (await made.client.find_request(request.id))[1].answer is False

@@ -10,6 +10,7 @@ from functools import partial
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.interrupts import counts_as
 from osprotocol._lifecycle.notices import LIKE_VETO
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_not_decided
@@ -283,7 +284,7 @@ def touch(transaction: Transaction) -> None:
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
     """For an answer that no request waits for, raise the error that says how the last request was decided."""
     kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
-    requests = [request for request in transaction.requests(key) if request.kind in kinds]
+    requests = [request for request in transaction.requests(key) if counts_as(request, kinds)]
     state = transaction.state(key)
     if requests:
         answered = [response["by"] for response in decode(requests[-1].responses)]

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
+from osprotocol._lifecycle.interrupts import of_interrupt
 from osprotocol._lifecycle.request_checks import (
     check_config,
     check_prompt,
@@ -121,6 +122,20 @@ class _InputCall(RequestCall):
         return is_checked_later or not problems_in(decode(request.answer), self.codec.schema(), Strictness.TYPE)
 
 
+class InterruptAnswer(NamedTuple):
+    """In place of the `type` of `ctx.wait_for_input`, says that a graph's ``interrupt()`` asks."""
+
+    type: Any
+
+
+class _InterruptCall(_InputCall):
+    """The input for an ``interrupt()``. Its digests are those of a plain input, as in earlier releases."""
+
+    def command(self, key: int) -> c.OpenRequest:
+        request = super().command(key)
+        return request._replace(schema=encode(of_interrupt(decode(request.schema))))
+
+
 class _MessageCursors:
     """By topic, the last message that this pass has consumed. The dict is replaced when a message is put back."""
 
@@ -196,12 +211,15 @@ class _WaitForCall(_MessageCall):
 
 async def ask_input(attempt: Attempt, branch: Branch, prompt: str, type: Any, config: ApprovalConfig) -> Any:
     """Ask for a value at the next position of a branch. The `config` says who may answer, and until when."""
+    call = _InputCall
+    if isinstance(type, InterruptAnswer):
+        call, type = _InterruptCall, type.type
     codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
     codec.prepare()
     check_config(config)
     check_prompt(prompt, "prompt of wait_for_input")
     position = branch.next_position()
-    return await _ask_value(branch, _InputCall(attempt, position, (prompt,), codec, config.timeout_ms, config))
+    return await _ask_value(branch, call(attempt, position, (prompt,), codec, config.timeout_ms, config))
 
 
 async def ask_message(

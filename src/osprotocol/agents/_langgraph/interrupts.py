@@ -12,7 +12,7 @@ from pydantic import JsonValue, TypeAdapter, WithJsonSchema
 from pydantic_core import to_json
 
 from osprotocol._foundation import limits
-from osprotocol._runtime.adapters import about
+from osprotocol._runtime.adapters import InterruptAnswer, about
 from osprotocol._values.schemas.reader import resolve
 from osprotocol.agents.consent import consent
 from osprotocol.agents.policy import Ask
@@ -60,7 +60,7 @@ async def _answer_to(ctx: Context, rules: ApprovalConfig, interrupt: Interrupt) 
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
     form: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema))] if schema else Any
-    return await _input(ctx, rules, _shortened(prompt), TypeAdapter(form))
+    return await _input(ctx, rules, _shortened(prompt), InterruptAnswer(TypeAdapter(form)))
 
 
 async def _input(ctx: Context, rules: ApprovalConfig, prompt: str, form: Any) -> Any:

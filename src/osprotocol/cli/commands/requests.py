@@ -9,15 +9,24 @@ import typer
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._lifecycle.holds import meant_by
+from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt, open_requests_for
+from osprotocol._lifecycle.votes import ambiguity
 from osprotocol._store.successors import note_from_snapshots
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
+from osprotocol._text.refusals import is_refusal
 from osprotocol._text.request_search import has_words
 from osprotocol._text.status import approvals_of, lasting_message, now_asked, starters_text, tally
 from osprotocol.cli.commands.runs import all_requests, find
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
-from osprotocol.cli.interactive.forms import InputEndedError, ask_value, show_payload
+from osprotocol.cli.interactive.forms import (
+    InputEndedError,
+    ask_answer,
+    ask_what_is_meant,
+    show_payload,
+    warn_of_refusal,
+)
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, on_terminal, say, short, to_json, when, write
 from osprotocol.cli.registry import command
@@ -25,7 +34,7 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.sources import text_of
 from osprotocol.cli.values import readers_mark, value_for
 from osprotocol.client import Client
-from osprotocol.errors import AmbiguousRequestError, RequestClosedError, RequestNotFoundError, _prices
+from osprotocol.errors import RequestClosedError, RequestNotFoundError, _prices
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 
@@ -113,12 +122,19 @@ async def approve(
     by: By = None,
     seen: Seen = None,
 ) -> None:
-    """Approve a request."""
+    """Approve a request.
+
+    A graph's interrupt() returns True.
+    """
     async with session.connect() as client:
         execution, found = await find(client, request)
         changed = None
         if value:
             found = found or await only_open(execution, ("approval",))
+            if is_interrupt(found):
+                raise CommandError(
+                    f"--value: approve answers an interrupt with True; use: osp respond {found.id} VALUE"
+                )
             changed = changed_payload(value, found, seen)
         request_id = found.id if found else None
         answered = await execution.approve(reason, value=changed, request_id=request_id, by=by, seen=seen)
@@ -127,7 +143,10 @@ async def approve(
 
 @command("reject")
 async def reject(session: Session, request: RequestId, reason: Reason = None, by: By = None, seen: Seen = None) -> None:
-    """Reject a request."""
+    """Reject a request.
+
+    A graph's interrupt() returns False.
+    """
     async with session.connect() as client:
         execution, found = await find(client, request)
         answered = await execution.reject(reason, request_id=found.id if found else None, by=by, seen=seen)
@@ -174,7 +193,10 @@ async def respond(
     async with session.connect() as client:
         execution, found = await find(client, request)
         target = found or await only_open(execution, ("input", "attention"), value)
-        answer = await _read_answer(session, target, value)
+        try:
+            answer = await _read_answer(session, target, value)
+        except InputEndedError:
+            raise CommandError("no answer; the request stays open") from None
         others = await _with_same_mismatch(client, target) if alike else []
         if alike and answer in ("accept", {"action": "accept"}):
             answer = {"action": "accept", "alike": True}
@@ -207,7 +229,7 @@ def _mismatch_of(request: Request) -> tuple[object, ...] | None:
 
 async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: str | None = None) -> Request:
     """Return the run's only open request of these kinds. Raise if there is none, or more than one."""
-    matching = [request for request in execution.requests if request.kind in kinds]
+    matching = open_requests_for(execution.requests, kinds)
     if "attention" in kinds:
         meant = meant_by(answer, {one.id: one.payload for one in matching})
         matching = [one for one in matching if one.id in meant]
@@ -216,22 +238,28 @@ async def only_open(execution: Execution[Any], kinds: tuple[str, ...], answer: s
         error._addition = await note_from_snapshots(engine_of(execution), execution.snapshot)
         raise error
     if len(matching) > 1:
-        raise AmbiguousRequestError(execution.id, "", kinds[0], tuple(request.id for request in matching))
+        raise ambiguity(execution.id, matching, kinds)
     return matching[0]
 
 
 async def _read_answer(session: Session, request: Request, argument: str | None) -> Any:
-    schema = request.schema_ or {}
     if argument is not None:
-        return value_for(text_of(argument), schema, "answer")
+        text = text_of(argument)
+        value = value_for(text, request.schema_ or {}, "answer")
+        is_typed = session.interactive and text == argument  # not read from a file
+        is_unclear = is_untyped_interrupt(request) and request.status == "open" and is_refusal(value)
+        return await ask_what_is_meant(Terminal(), value) if is_typed and is_unclear else value
     if not session.interactive:
         raise CommandError(f"no answer to {short(request.prompt)!r}; use: osp respond {request.id} VALUE")
     say(clean(request.prompt, lines=True))
     show_payload(request.payload, request.id)
-    try:
-        return await ask_value(Terminal(), "Answer", schema)
-    except InputEndedError:
-        raise CommandError("no answer; the request stays open") from None
+    return await ask_answer(Terminal(), request)
+
+
+def _say_what_interrupt_got(request: Request) -> None:
+    if is_interrupt(request) and isinstance(request.answer, bool):
+        say(f"interrupt() returns {request.answer}")
+    warn_of_refusal(request)
 
 
 async def _write_receipt(session: Session, client: Client, request: Request) -> None:
@@ -239,6 +267,8 @@ async def _write_receipt(session: Session, client: Client, request: Request) -> 
         say(clean(f"changed: {summary(changes)}"))
     if not session.json and (message := lasting_message(request)):
         say(clean(f"Note: {message}"))
+    if not session.json:
+        _say_what_interrupt_got(request)
     if session.json:
         write(to_json(request))
     elif request.status == "open":

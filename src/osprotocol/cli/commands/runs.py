@@ -14,6 +14,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.outlines import UNFINISHED, Outline, count_activities
 from osprotocol._text.status import (
@@ -438,17 +439,12 @@ def _write_request(request: Request) -> None:
             "Closed": instant(request.closed_at) if request.closed_at else None,
             "Seen": request.seen,
             "Schema": to_json(request.schema_) if request.schema_ else None,
+            "Choices": "approve (True), reject (False), respond" if is_interrupt(request) else None,
             "Note": request.message,
             "Answer": None if request.answer is None else to_json(answer),
         }
     )
-    for response in request.responses:
-        vote = vote_word(response)
-        vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
-        write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
-    for one in request.delegations:
-        text = f"reassigned from {one.by} to {one.to}" if one.reassigned else f"{one.by} asked {one.to} to answer"
-        write(clean(f"{text} {one.reason or ''}".rstrip()))
+    _write_who_answered(request)
     if request.payload is not None:
         write("Payload:\n" + pretty(request.payload))
     if attachments_in(request.payload):
@@ -456,6 +452,18 @@ def _write_request(request: Request) -> None:
     if request.original is not None:
         write("Before it was changed:\n" + pretty(request.original))
     _report_truncation(request.id, "answer", request.large)
+
+
+def _write_who_answered(request: Request) -> None:
+    for response in request.responses:
+        vote = vote_word(response)
+        vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
+        write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
+    for handed in request.delegations:
+        text = f"{handed.by} asked {handed.to} to answer"
+        if handed.reassigned:
+            text = f"reassigned from {handed.by} to {handed.to}"
+        write(clean(f"{text} {handed.reason or ''}".rstrip()))
 
 
 def write_facts(facts: dict[str, object]) -> None:

@@ -16,8 +16,10 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
+from osprotocol.cli.interactive.forms import warn_of_refusal
 from osprotocol.cli.output import short, to_json
 from osprotocol.cli.sources import is_json_file, read_file
 from osprotocol.cli.values import value_for
@@ -39,6 +41,7 @@ class _Answer:
         value: the vote for an approval, or the value for an input.
         prompt: a substring of the prompts that it matches; None matches the next request.
         is_reusable: whether it remains available after it is used.
+        is_vote: whether the file gives it as ``approve``.
     """
 
     value: Any
@@ -46,6 +49,7 @@ class _Answer:
     reason: str | None = None
     by: str | None = None
     is_reusable: bool = False
+    is_vote: bool = False
 
 
 class Answers:
@@ -88,7 +92,7 @@ class Answers:
 
 
 async def _respond(request: Request, answer: _Answer) -> Request:
-    if request.kind == "approval":
+    if request.kind == "approval" or (answer.is_vote and is_interrupt(request)):
         vote = _VOTES.get(answer.value.lower()) if isinstance(answer.value, str) else answer.value
         if not isinstance(vote, bool):
             raise CommandError(f"the answer to approval {short(request.prompt)!r} must be approve or reject, not "
@@ -97,7 +101,9 @@ async def _respond(request: Request, answer: _Answer) -> Request:
     value = answer.value
     if isinstance(value, str):
         value = value_for(value, request.schema_ or {}, "answer")
-    return await request.respond(value, by=answer.by)
+    answered = await request.respond(value, by=answer.by)
+    warn_of_refusal(answered)
+    return answered
 
 
 def _parse_file(text: str, path: Path) -> list[_Answer]:
@@ -153,7 +159,7 @@ def _parse_answer(value: Any) -> _Answer:
     for name in ("prompt", "reason", "by"):
         if not isinstance(value.get(name), str | None):
             raise CommandError(f"--answers: {name!r} must be text, not {short(to_json(value[name]))}", "answers")
-    return _Answer(content, value.get("prompt"), value.get("reason"), value.get("by"))
+    return _Answer(content, value.get("prompt"), value.get("reason"), value.get("by"), is_vote="approve" in value)
 
 
 def _answer_for_prompt(prompt: str, value: Any) -> _Answer:

@@ -14,6 +14,7 @@ from osprotocol._foundation.tasks import cancel_all
 from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
@@ -228,6 +229,10 @@ class Follower:
         if request.kind == "approval":
             by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
             return self._command(f"approve {request.id}{by}") + f"  (or: reject {request.id}{by})"
+        if is_interrupt(request):
+            by = " --by NAME" if request.approvers else ""
+            other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
+            return self._command(f"approve {request.id}{by}") + f"  (True; for False: reject {request.id}{by}{other})"
         if is_about_undo(request.kind, request.payload):
             return self._command(f"respond {request.id} retry") + f"  (or skip; first see: show {request.id})"
         return self._command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")

@@ -6,9 +6,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
+from osprotocol._text.refusals import TEXT_IS_TRUE, is_refusal
 from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, note_of, starters_text, tally
 from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.schemas.reader import Schema, plain_schema
@@ -22,14 +24,19 @@ from osprotocol.protocol.request import Request
 _MAX_PAYLOAD_LINES = 40
 _MAX_CHANGES = 10
 _YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
+_BOOLEANS = {"true": True, "false": False}
 
 
 class InputEndedError(Exception):
     """The user ended the input (Ctrl-D) instead of answering."""
 
 
-async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = None) -> Any:
+async def ask_value(
+    terminal: Terminal, prompt: str, schema: Any, root: Any = None, *, words: Mapping[str, bool] = {}
+) -> Any:
     """Prompt until a value matches the schema. For an object, prompt for each required field.
+
+    The `words` stand for their values, in any case.
 
     Raises:
         InputEndedError: the input ended.
@@ -42,13 +49,14 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
     kind, hint = plain.get("type"), _hint(plain, plain.get("type"))
     question = f"{clean(prompt, lines=True)}{f' ({clean(hint)})' if hint else ''}: "
     full_schema = {**schema, "$defs": root.get("$defs", {})} if isinstance(schema, Mapping) else schema
+    words = _YES_OR_NO | _BOOLEANS if kind == "boolean" else words
     while (text := await terminal.ask(question)) is not None:
         if not text.strip():
             if kind == "string":
                 say('  type a value, or "" for an empty text')
             continue
-        if kind == "boolean" and text.strip().lower() in _YES_OR_NO:
-            return _YES_OR_NO[text.strip().lower()]
+        if text.strip().lower() in words:
+            return words[text.strip().lower()]
         try:
             value = typed_value(text, schema, prompt, root)
         except AmbiguousError as error:
@@ -107,11 +115,49 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     if request.kind == "approval":
         return await _ask_approval(terminal, request)
     if request.kind == "input":
-        value = await ask_value(terminal, "Answer", request.schema_ or {})
+        value = await ask_answer(terminal, request)
     else:
         say(f"  Answer retry, or {_other_answer(request)}.")
         value = await ask_value(terminal, "Answer", {})
     return await request.respond(value)
+
+
+async def ask_answer(terminal: Terminal, request: Request) -> Any:
+    """Prompt for the value that answers a request.
+
+    Raises:
+        InputEndedError: the input ended.
+    """
+    if not is_untyped_interrupt(request):
+        if is_interrupt(request):
+            say("  Type y to approve (True), or n to reject (False).")
+        return await ask_value(terminal, "Answer", request.schema_ or {})
+    say("  Type True to approve, False to reject, or another answer as text or JSON.")
+    value = await ask_value(terminal, "Answer", {}, words=_BOOLEANS)
+    return await ask_what_is_meant(terminal, value) if is_refusal(value) else value
+
+
+async def ask_what_is_meant(terminal: Terminal, refusal: str) -> str | bool:
+    """Return False or the text, as the person chooses who has typed a refusal for an interrupt.
+
+    Raises:
+        InputEndedError: the input ended.
+    """
+    say(clean(f"  {short(refusal)!r} is text, and {TEXT_IS_TRUE}."))
+    question = "Which do you mean? (r to reject with False, t to send the text): "
+    while (line := await terminal.ask(question, fresh=True)) is not None:
+        word = line.strip().lower()
+        if word in ("r", "reject", "false"):
+            return False
+        if word in ("t", "text"):
+            return refusal
+    raise InputEndedError
+
+
+def warn_of_refusal(answered: Request) -> None:
+    """Say so if an interrupt has got a refusal as text from a script, which cannot be asked what it means."""
+    if is_interrupt(answered) and is_refusal(answered.answer):
+        say(clean(f"Note: {short(answered.answer)!r} was sent as text, and {TEXT_IS_TRUE}; to reject, answer false"))
 
 
 def _other_answer(request: Request) -> str:

@@ -7,6 +7,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._values.schemas.reader import is_text
 from osprotocol.errors import InvalidAnswerError, InvalidValueError
 from osprotocol.protocol.request import Request
@@ -75,15 +76,21 @@ async def answer(
     request = found[0]
     if not (request.kind == "approval" and "decision" in named):
         value = named.get("value", value)
-    if request.kind == "approval":
-        given = value if isinstance(value, dict) else {"decision": value}
-        decision, reason = str(given.get("decision", "")).strip().lower().rstrip(".!"), given.get("reason")
-        if decision not in (*_YES, *_NO):
-            raise InvalidAnswerError(run_id, request.id, (("$", "must be approve or reject"),))
-        reason, seen = (None if one is None else str(one) for one in (reason, named.get("seen", given.get("seen"))))
-        await gateway.vote(request, decision in _YES, reason, seen, given.get("value"))
+    # Without "request", a "decision" may be the data that the graph expects.
+    decides_interrupt = is_interrupt(request) and "decision" in named and "value" not in named
+    if request.kind == "approval" or decides_interrupt:
+        await _vote(gateway, request, value, named)
     else:
         await gateway.respond(request, _typed(value, request.schema_ or {}))
+
+
+async def _vote(gateway: Gateway, request: Request, value: Any, named: Mapping[str, Any]) -> None:
+    given = value if isinstance(value, dict) else {"decision": value}
+    decision, reason = str(given.get("decision", "")).strip().lower().rstrip(".!"), given.get("reason")
+    if decision not in (*_YES, *_NO):
+        raise InvalidAnswerError(request.run_id, request.id, (("$", "must be approve or reject"),))
+    reason, seen = (None if text is None else str(text) for text in (reason, named.get("seen", given.get("seen"))))
+    await gateway.vote(request, decision in _YES, reason, seen, given.get("value"))
 
 
 def _typed(value: Any, schema: Mapping[str, Any]) -> Any:

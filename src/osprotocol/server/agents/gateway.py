@@ -10,6 +10,8 @@ from urllib.parse import quote
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import Responder
+from osprotocol._lifecycle.interrupts import is_interrupt
+from osprotocol._text.refusals import TEXT_IS_TRUE
 from osprotocol.client import Client
 from osprotocol.engine import Engine, Update, is_for
 from osprotocol.errors import RunNotFoundError, UnknownWorkflowError
@@ -29,6 +31,7 @@ _ANSWER_HINT_BY_CHANNEL: dict[Channel, str] = {
     "mcp": "ask the user, then use the tool 'answer'",
     "a2a": "send a message with this taskId",
 }
+_INTERRUPT_HINT = f"; the value true approves and false rejects, and {TEXT_IS_TRUE}"
 
 
 class Gateway:
@@ -80,7 +83,7 @@ class Gateway:
     async def answer_instructions(self, request: Request) -> str:
         """Return a text that says who answers a request, and how."""
         if self.accepts_answer(request) and await self.can_answer(request):
-            return _ANSWER_HINT_BY_CHANNEL[self.channel]
+            return _ANSWER_HINT_BY_CHANNEL[self.channel] + (_INTERRUPT_HINT if is_interrupt(request) else "")
         page = self.page_url(request)
         if page is not None:
             return f"a person answers at {page}"

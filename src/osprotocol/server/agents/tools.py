@@ -7,7 +7,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._lifecycle.schema import problems_in
+from osprotocol._text.refusals import is_refusal
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.events import WorkflowInfo
@@ -122,7 +124,9 @@ def _rest_of(update: Update) -> tuple[RunStatus, frozenset[Any]]:
 
 async def _answer(gateway: Gateway, given: Arguments) -> Any:
     request = await gateway.engine.find_request(given["request"])
-    if request.kind == "approval":
+    has_other_answer = "value" in given and not is_refusal(given["value"])
+    decides_interrupt = is_interrupt(request) and "decision" in given and not has_other_answer
+    if request.kind == "approval" or decides_interrupt:
         if "decision" not in given:
             raise InvalidValueError("input of tool 'answer'", (("$.decision", "is missing; this is an approval"),))
         is_approved = given["decision"] == "approve"
@@ -171,7 +175,11 @@ RUN_TOOLS = {
             Permission.RESPOND,
             {
                 "request": {"type": "string", "description": "Id of the request."},
-                "decision": {"type": "string", "enum": ["approve", "reject"], "description": "For an approval."},
+                "decision": {
+                    "type": "string",
+                    "enum": ["approve", "reject"],
+                    "description": "For an approval or interrupt.",
+                },
                 "value": {
                     "description": "For an input: the answer, as its schema wants it. For an approval that has a "
                     "schema: the payload with the user's changes, if there are any."

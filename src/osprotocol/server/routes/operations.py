@@ -12,6 +12,7 @@ from starlette.responses import Response
 from osprotocol import errors as e
 from osprotocol._client.bulk import ACTION_BY_NAME, Selector, cancelled_with_parent, rejected, steer
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol.engine import Filter, acting
 from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
@@ -165,6 +166,8 @@ async def decide(here: ScopedState, body: BulkVoteBody, one: BulkVote) -> BulkVo
     """Vote on one request as a body says. A refusal is a result too."""
     try:
         request = await here.engine.find_request(one.id)
+        if is_interrupt(request):  # it may not be a question of yes or no, so a person has to read it
+            raise e.RequestNotFoundError(request.run_id, request.id, "approval", request.kind)
         try:
             given = VoteBody(reason=body.reason, seen=one.seen)
             request = await vote(here, request, body.action == "approve", given)

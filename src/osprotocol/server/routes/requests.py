@@ -15,9 +15,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.holds import meant_by
+from osprotocol._lifecycle.interrupts import counts_as, is_interrupt, open_requests_for
 from osprotocol._lifecycle.request_checks import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.schema import as_shown, problems_of
-from osprotocol._lifecycle.votes import check_not_decided
+from osprotocol._lifecycle.votes import ambiguity, check_not_decided
 from osprotocol._store import successors
 from osprotocol._values.annex import Annexed
 from osprotocol._values.attachments import detach, with_files
@@ -131,15 +132,20 @@ def _answering(here: ScopedState, request: Request) -> _responder.Responder:
     return _responder.Responder(here.engine, request.run_id)
 
 
-async def vote(here: ScopedState, request: Request, approved: bool, body: VoteBody) -> Request:
+async def vote(
+    here: ScopedState, request: Request, approved: bool, body: VoteBody, *, is_named: bool = True
+) -> Request:
     """One person's yes or no, with everything that is checked before it counts.
+
+    If the person has named only the run, the engine chooses an interrupt again: an approval may precede it.
 
     Raises:
         RequestError: the vote does not count, and why.
     """
     value = body.value if isinstance(body, ApproveBody) else None
     person, responder = here.who.name, _answering(here, request)
-    return await responder.vote(approved, body.reason, request.id, person, body.seen, body.channel, value)
+    request_id = request.id if is_named or not is_interrupt(request) else None
+    return await responder.vote(approved, body.reason, request_id, person, body.seen, body.channel, value)
 
 
 Act = Callable[[Request], Awaitable[Request]]
@@ -188,7 +194,7 @@ async def _asked(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list
     """Every request of these kinds of a run, oldest first."""
     engine, chosen = here.engine, RequestFilter(None, run_id=run_id)
     found = every(lambda cursor: engine.requests(chosen, limits.PAGE_SIZE, cursor))
-    return [request async for request in found if request.kind in kinds]
+    return [request async for request in found if counts_as(request, kinds)]
 
 
 async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], value: object) -> Request:
@@ -200,12 +206,12 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], val
         AmbiguousRequestError, RequestNotFoundError: there are several, or there never was one.
     """
     asked = await _asked(here, run_id, kinds)
-    found = [request for request in asked if request.status == "open"]
+    found = open_requests_for(asked, kinds)
     if "attention" in kinds:
         meant = meant_by(value, {one.id: one.payload for one in found})
         found = [one for one in found if one.id in meant]
     if len(found) > 1:
-        raise e.AmbiguousRequestError(run_id, "", kinds[0], tuple(request.id for request in found))
+        raise ambiguity(run_id, found, kinds)
     if found:
         return found[0]
     status = (await here.engine.get(run_id)).status
@@ -219,13 +225,13 @@ async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...], val
 
 @router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTING))
 async def approve_request(request_id: str, here: Here, who: Answerer, call: Approving) -> Response:
-    """Approve a request. The voter is the signed-in person."""
+    """Approve a request, or answer an interrupt with ``true``. The voter is the signed-in person."""
     return await _answered(here, call, request_id, lambda found: vote(here, found, True, call.body))
 
 
 @router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTING))
 async def reject_request(request_id: str, here: Here, who: Answerer, call: Rejecting) -> Response:
-    """Reject a request."""
+    """Reject a request, or answer an interrupt with ``false``."""
     return await _answered(here, call, request_id, lambda found: vote(here, found, False, call.body))
 
 
@@ -247,17 +253,17 @@ async def respond_to_request(request_id: str, here: Here, who: Responder, call: 
 
 @router.post("/runs/{run_id}/approve", responses=responses_of(Request, *_VOTING_ON_RUN))
 async def approve_run(run_id: str, here: Here, who: Answerer, call: Approving) -> Response:
-    """Approve the only open approval of a run."""
+    """Approve the only open approval of a run, or else its only open interrupt."""
     return await _answered_on_run(
-        here, call, run_id, ("approval",), lambda request: vote(here, request, True, call.body)
+        here, call, run_id, ("approval",), lambda request: vote(here, request, True, call.body, is_named=False)
     )
 
 
 @router.post("/runs/{run_id}/reject", responses=responses_of(Request, *_VOTING_ON_RUN))
 async def reject_run(run_id: str, here: Here, who: Answerer, call: Rejecting) -> Response:
-    """Reject the only open approval of a run."""
+    """Reject the only open approval of a run, or else its only open interrupt."""
     return await _answered_on_run(
-        here, call, run_id, ("approval",), lambda request: vote(here, request, False, call.body)
+        here, call, run_id, ("approval",), lambda request: vote(here, request, False, call.body, is_named=False)
     )
 
 

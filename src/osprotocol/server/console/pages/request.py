@@ -77,7 +77,9 @@ async def answer_request(
     sent = Given({name: first_of(entries, name) for name in entries})
     changed = answering.form_of(asked, entries).edited(sent["decision"])
     is_current = sent["seen"] == asked.seen
-    sheet = "" if asked.kind != "approval" else "reject" if sent["decision"] == "reject" else "approve"
+    sheet = _sheet_of(asked, sent["decision"])
+    if _is_unclear(asked, sent["decision"], entries):
+        return await _show(http, here, asked, sent, entries=entries, status=422)
     if changed is not None and is_current:
         return await _show(http, here, asked, sent, entries=changed, sheet=sheet)
     if sent["decision"] == "approve" and not sent["viewed"] and asked.status == "open" and is_current:
@@ -106,6 +108,18 @@ async def answer_request(
     if who.request is not None:
         return see(request_by_link.address_of(after.id, sent[answer_links.FIELD]))
     return await _thanks(here, after, sent["from"], inbox.filter_in(http))
+
+
+def _sheet_of(request: Request, decision: str) -> str:
+    """The dialog that a decision was sent from; empty if there is none."""
+    if request.kind == "approval":
+        return "reject" if decision == "reject" else "approve"
+    return decision if decision in ("approve", "reject") else ""
+
+
+def _is_unclear(request: Request, decision: str, entries: Entries) -> bool:
+    """Whether a person has typed a refusal, and has yet to say whether it means False or the text."""
+    return request.status == "open" and decision in ("respond", "") and bool(answering.refusal_in(request, entries))
 
 
 @router.post("/requests/{request_id}/delegate")

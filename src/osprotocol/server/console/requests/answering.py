@@ -11,7 +11,9 @@ from markupsafe import Markup
 
 from osprotocol._lifecycle.eligibility import max_approvals_of
 from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._services.accounts.open_requests import Obstacles
+from osprotocol._text.refusals import is_refusal
 from osprotocol._text.status import ending, excluded_from, outstanding, receipt, starters_text
 from osprotocol._values.annex import notes_in
 from osprotocol._values.edits.unchanged_parts import zones_in
@@ -87,6 +89,21 @@ class Question:
     def can_answer(self) -> bool:
         """Whether this person's answer would count now."""
         return self.request.status == "open" and not self.blocked
+
+    @property
+    def is_interrupt(self) -> bool:
+        """Whether it is an input that approve and reject answer with True and False."""
+        return is_interrupt(self.request)
+
+    @property
+    def takes_text(self) -> bool:
+        """Whether it is an interrupt that has other answers too."""
+        return is_untyped_interrupt(self.request)
+
+    @property
+    def refusal(self) -> str:
+        """See `refusal_in`."""
+        return refusal_in(self.request, self.form.entries) if self.form and self.is_typed else ""
 
     @property
     def skip_label(self) -> str:
@@ -260,13 +277,26 @@ def schema_of(request: Request) -> dict[str, Any]:
 # ---------------------------------------------------------------------------------------------------- answering
 
 
+def refusal_in(request: Request, entries: Entries) -> str:
+    """Return the refusal that a person has typed for an interrupt, with or without JSON's quotes; else ""."""
+    if not is_untyped_interrupt(request):
+        return ""
+    form = form_of(request, entries)
+    value = read(form).value
+    typed = form.root.value.strip()
+    if value is ABSENT and not typed.startswith(("{", "[")):
+        value = typed
+    return value if is_refusal(value) else ""
+
+
 async def answer(here: ScopedState, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
     """Record a person's answer, and return the updated request.
 
     Args:
         here: the server, scoped to the person who answers.
         request: as it was shown.
-        sent: ``decision``: approve, reject, respond, retry, accept or skip; ``seen``: the version shown; ``reason``.
+        sent: ``decision``: approve, reject, respond, retry, accept, skip, or text for a refusal that is meant as
+            text; ``seen``: the version shown; ``reason``.
         entries: the submitted form entries.
 
     Raises:
@@ -321,7 +351,9 @@ def _edited_payload(request: Request, entries: Entries) -> Any:
 def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
     if decision == "skip" and is_about_undo(request.kind, request.payload):
         return decision
-    is_answer = decision == "respond" or (request.kind == "input" and not decision)
+    if decision == "text" and (refusal := refusal_in(request, entries)):
+        return refusal
+    is_answer = decision in ("respond", "text") or (request.kind == "input" and not decision)
     if not is_answer and not (request.kind == "attention" and decision == "skip"):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
     parsed = read(form_of(request, entries), is_typed=not request.gate)

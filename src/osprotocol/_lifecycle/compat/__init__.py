@@ -1,0 +1,1 @@
+"""What only the requests of earlier releases need."""
