@@ -53,6 +53,7 @@ async def test_only_the_new_calls_of_an_old_run_obey_a_pattern(name, old_runs, m
         execution = await client.get(Path("id").read_text())
         if stop == "failed":
             execution = await execution.retry()
+            await question_of(execution)
         await execution.approve()
         if policy != "deny":
             request = await question_of(execution)

@@ -8,6 +8,7 @@ from decimal import Decimal
 from genai_prices import Usage, calc_price
 
 from osprotocol._runtime.adapters import warn_if_dollars_count
+from osprotocol.agents._usage import warn_of_missing_usage
 from osprotocol.context import CurrentStep
 
 
@@ -35,6 +36,9 @@ def spend(
         usd: the cost, if the provider has told it.
     """
     tokens = input_tokens + output_tokens
+    if not (tokens or usd):  # the frameworks put zeros where usage is missing
+        warn_of_missing_usage(model)
+        usd = 0
     if usd is None and model:
         cached = {"cache_read_tokens": cache_read_tokens or None, "cache_write_tokens": cache_write_tokens or None}
         usd = _price(Usage(input_tokens=input_tokens, output_tokens=output_tokens, **cached), model, provider)

@@ -34,6 +34,7 @@ from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import agent_step, key_prefix, this_run, warn
 from osprotocol.agents._streaming import Stream
+from osprotocol.agents._usage import warn_of_missing_usage
 from osprotocol.agents.policy import Policy
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
@@ -287,6 +288,9 @@ class _Session:
             self._sender.settle()
             self._usd, tokens = spent_in(results[-1], earlier, is_new=self._is_new) if results else (0, 0)
             current_step().spend(usd=self._usd, tokens=tokens)
+        has_response = results and results[-1].duration_api_ms > (earlier[-1].duration_api_ms if earlier else 0)
+        if has_response and not tokens:
+            warn_of_missing_usage(self._given.model)
 
     def _final_result(self, earlier: list[ResultMessage]) -> ResultMessage:
         """Return the result of the process, or raise the reason why it has none that counts."""

@@ -30,6 +30,7 @@ from osprotocol.agents._hosted import (
 from osprotocol.agents._langchain.events import Events, dump_result, load_result
 from osprotocol.agents._langchain.warnings import STORED
 from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, node_sender, said_in, sender
+from osprotocol.agents._langgraph.stream_usage import AskingForUsage, asks_for_usage, needs_asking
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import WithEffects
 from osprotocol.agents._streaming import Stream
@@ -248,13 +249,16 @@ def _observed(model: Any) -> Iterator[None]:
         return
     stream, outer = model.__dict__[_OPTIONS][0], sender.get()
     own = (_node_sender(model) or Sender(GraphTranscript(stream))) if stream else None
-    with setting(sender, outer if outer is not None and outer.is_step else own), metering(step):
+    sending = outer if outer is not None and outer.is_step else own
+    is_asking = sending is not None and isinstance(model, AskingForUsage)
+    with setting(sender, sending), setting(asks_for_usage, is_asking), metering(step):
         yield
 
 
 @cache
 def _in_steps(kind: Any) -> Any:
-    return type(kind.__name__, (_InSteps, kind), {"__module__": kind.__module__, "__qualname__": kind.__qualname__})
+    bases = (_InSteps, AskingForUsage, kind) if needs_asking(kind) else (_InSteps, kind)
+    return type(kind.__name__, bases, {"__module__": kind.__module__, "__qualname__": kind.__qualname__})
 
 
 def _messages_of(given: Any) -> list[BaseMessage]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextvars import ContextVar
 from itertools import takewhile
 from typing import Any
@@ -17,9 +17,12 @@ from langgraph.constants import TAG_NOSTREAM
 from langgraph.types import Command
 
 from osprotocol.agents._calls import Call
+from osprotocol.agents._hosted import warn
 from osprotocol.agents._langgraph.keys import model_call
+from osprotocol.agents._langgraph.stream_usage import would_lose_usage
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._transcript import Draft, Said, Transcript
+from osprotocol.agents._usage import has_budget
 
 
 def call_of(call: Any) -> Call:
@@ -77,7 +80,7 @@ class GraphTranscript(Transcript):
 
 
 class Sender(BaseCallbackHandler):
-    """Sends for one execution of a node. With its last two methods, models write piece by piece.
+    """Sends for one execution of a node.
 
     Args:
         transcript: of the graph.
@@ -95,17 +98,28 @@ class Sender(BaseCallbackHandler):
         self.drafts: list[Draft] = []
         self._earlier, self._depth = [*messages_in(state)], _depth()
         self._by_run: dict[UUID, Draft] = {}
+        # Models write piece by piece while a handler has these two methods.
+        self.tap_output_aiter: Any = _untapped
+        self.tap_output_iter: Any = _untapped
 
     @property
     def ignore_llm(self) -> bool:
         """As in LangGraph's own stream, a graph that a tool calls is silent. A filter may hide its result."""
         return self.is_step and model_call.get() is not None and _depth() > self._depth
 
-    ignore_chat_model = ignore_llm
-
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
+        self._keep_usage(serialized or {}, kwargs.get("invocation_params") or {})  # a silent model streams too
+        if self.ignore_llm:
+            return
         newest = [*takewhile(lambda one: not isinstance(one, AIMessage), reversed(messages[0]))][::-1]
         self.transcript.send_results((one.tool_call_id, one.content) for one in newest if isinstance(one, ToolMessage))
+
+    def _keep_usage(self, serialized: dict[str, Any], options: dict[str, Any]) -> None:
+        if has_budget() and would_lose_usage(serialized, options):
+            # The node holds the model, and a callback cannot change its request. A whole response has its usage.
+            self.tap_output_aiter = self.tap_output_iter = None
+            problem = f"model {options.get('model')!r} is not made to stream, because the budget would miss its tokens"
+            warn(f"{problem}; create it with stream_usage=True", in_steps=True)
 
     def _draft(self, run_id: UUID) -> Draft:
         if run_id not in self._by_run:
@@ -189,11 +203,9 @@ class Sender(BaseCallbackHandler):
         while self.drafts:
             self.transcript.fail(self.drafts.pop())
 
-    def tap_output_aiter(self, run_id: Any, output: AsyncIterator[Any]) -> AsyncIterator[Any]:
-        return output
 
-    def tap_output_iter(self, run_id: Any, output: Iterator[Any]) -> Iterator[Any]:
-        return output
+def _untapped(run_id: Any, output: Any) -> Any:
+    return output
 
 
 def _identity_of(message: BaseMessage) -> str | int:

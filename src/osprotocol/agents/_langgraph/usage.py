@@ -14,6 +14,7 @@ from langchain_core.tracers.context import register_configure_hook
 
 from osprotocol.agents._hosted import setting
 from osprotocol.agents._prices import spend
+from osprotocol.agents._usage import warn_of_missing_usage
 from osprotocol.context import CurrentStep
 
 _PROVIDERS = {"google_genai": "google", "google_vertexai": "google", "bedrock_converse": "aws", "mistralai": "mistral"}
@@ -25,11 +26,14 @@ def spend_on(step: CurrentStep, message: BaseMessage, model: str | None = None) 
 
     Args:
         step: the step that asked the model.
-        message: the answer. One that reports no usage costs nothing.
+        message: the answer.
         model: the name of the model, for an answer that does not have it.
     """
     usage = getattr(message, "usage_metadata", None)
     if not usage:
+        warn_of_missing_usage(model)
+        return
+    if "input_tokens" not in usage:  # LangChain's cache has given such an answer a cost of 0
         return
     metadata, cached = message.response_metadata, usage.get("input_token_details") or {}
     provider = metadata.get("model_provider")

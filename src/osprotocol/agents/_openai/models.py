@@ -3,10 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable
-from dataclasses import fields
+from dataclasses import fields, replace
+from functools import partial
 from typing import Any
 
-from agents import Agent, Model, ModelBehaviorError, ModelProvider, ModelResponse, RetryDecision, RunConfig, Usage
+from agents import (
+    Agent,
+    Model,
+    ModelBehaviorError,
+    ModelProvider,
+    ModelResponse,
+    OpenAIResponsesModel,
+    RetryDecision,
+    RunConfig,
+    Usage,
+)
 from agents.usage import RequestUsage
 from openai import BaseModel
 from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
@@ -19,6 +30,7 @@ from osprotocol.agents._openai.proxies import Proxy, Substitute, substitute
 from osprotocol.agents._openai.scope import Scope, ToolCall
 from osprotocol.agents._prices import spend
 from osprotocol.agents._transcript import Said
+from osprotocol.agents._usage import UsageRequest
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError
@@ -102,17 +114,34 @@ class _ModelInSteps(Proxy):
         return found
 
     async def _events(self, args: Any, kwargs: Any) -> list[Any]:
-        source, transcript = self._target.stream_response(*args, **kwargs), self._scope.transcript
+        transcript = self._scope.transcript
         if not transcript.stream:
-            return [event async for event in source]
+            return [event async for event in self._target.stream_response(*args, **kwargs)]
         self._scope.send_results(kwargs["input"] if "input" in kwargs else args[1])
         events, draft = [], transcript.draft()
-        async for event in source:
+        async for event in self._stream_with_usage(args, kwargs):
             events.append(event)
             if event.type == "response.output_text.delta":
                 draft.write(event.delta)
         transcript.revise(draft, _said_in(_response_of(events)))
         return events
+
+    def _stream_with_usage(self, args: Any, kwargs: Any) -> AsyncIterator[Any]:
+        stream: Callable[..., AsyncIterator[Any]] = self._target.stream_response
+        plain = partial(stream, *args, **kwargs)
+        settings = kwargs["model_settings"] if "model_settings" in kwargs else args[2]
+        extras = {*(settings.extra_body or ()), *(settings.extra_args or ())}
+        has_chosen = settings.include_usage is not None or "stream_options" in extras
+        if has_chosen or isinstance(self._target, OpenAIResponsesModel):  # whose streams always have it
+            return plain()
+        settings = replace(settings, include_usage=True)
+        if "model_settings" in kwargs:
+            asking = partial(plain, model_settings=settings)
+        else:
+            asking = partial(stream, *args[:2], settings, *args[3:], **kwargs)
+        # A provider makes a new model for each request.
+        model = (self._scope, self._owner if isinstance(self._owner, str | None) else id(self._target))
+        return UsageRequest(model).stream(asking, plain)
 
     def _spend(self, usage: Usage) -> None:
         name = getattr(self._target, "model", None)

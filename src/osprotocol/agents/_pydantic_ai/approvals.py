@@ -196,7 +196,7 @@ class Approvals:
             UserError: people must decide, and no workflow runs the agent.
         """
         run, call, tool = run_of(ctx), context.tool_call, context.tool_def
-        aliases = [alias for alias in (tool and tool.name, function_of(ctx, context, output, ())) if alias]
+        aliases = _names_of_output(ctx, context, output)
         if ctx.partial_output:
             if isinstance(rule_with_aliases(self._policy, name, aliases, _output_arguments(context, output)), Allow):
                 return output
@@ -276,6 +276,12 @@ def _arguments(
     unfit = {name for name in sent if any(name in path for path, _ in problems)}
     converted = sent | {name: validated[name] for name in unfit & validated.keys()}
     return converted, None if problems_in(converted, schema) else schema
+
+
+def _names_of_output(ctx: RunContext[Any], context: OutputContext, output: Any) -> list[str]:
+    """Those of its tool and of its function."""
+    tool = None if context.tool_def is None else context.tool_def.name
+    return [name for name in (tool, function_of(ctx, context, output, ())) if name is not None]
 
 
 def _output_arguments(context: OutputContext, output: Any) -> dict[str, Any]:

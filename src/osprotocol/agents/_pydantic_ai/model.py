@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from itertools import takewhile
 from typing import Any, cast
 
+from pydantic_ai.exceptions import ModelHTTPError
 from pydantic_ai.messages import ModelMessage, ModelResponse, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
 from pydantic_ai.models import Model, ModelRequestParameters, StreamedResponse
 from pydantic_ai.models.fallback import FallbackModel
@@ -15,9 +16,11 @@ from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.settings import ModelSettings
 from pydantic_ai.tools import RunContext
 
+from osprotocol.agents._hosted import warn
 from osprotocol.agents._pydantic_ai.run import AgentRun, call_of
 from osprotocol.agents._pydantic_ai.usage import spend_response
 from osprotocol.agents._transcript import Draft, Said
+from osprotocol.agents._usage import names_usage_option
 from osprotocol.context import CurrentStep
 
 
@@ -39,14 +42,21 @@ class AskedInStep(WrapperModel):
             fallback = copy.copy(self.wrapped)
             fallback.models = [AskedInStep(one, self._step, self._run) for one in fallback.models]
             return await fallback.request(messages, model_settings, model_request_parameters)
-        if not self._transcript.stream:
-            response = await super().request(messages, model_settings, model_request_parameters)
-            spend_response(self._step, response)
-            return response
-        async with self.request_stream(messages, model_settings, model_request_parameters) as stream:
-            async for _ in stream:
-                pass
-        return stream.get()
+        if self._transcript.stream:
+            try:
+                async with self.request_stream(messages, model_settings, model_request_parameters) as stream:
+                    async for _ in stream:
+                        pass
+                return stream.get()
+            except ModelHTTPError as error:
+                if not names_usage_option(error):  # which Pydantic AI sends with every stream
+                    raise
+            warn(f"model {self.model_name!r} does not stream, because its server rejects stream_options", in_steps=True)
+        response = await super().request(messages, model_settings, model_request_parameters)
+        spend_response(self._step, response)
+        if self._transcript.stream and not self._run.hides_tokens:
+            self._transcript.revise(self._transcript.draft(), said_in(response))
+        return response
 
     @asynccontextmanager
     async def request_stream(
