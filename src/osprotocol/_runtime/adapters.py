@@ -14,6 +14,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from typing import Any, NamedTuple, NoReturn, Protocol, TypeVar
 
 from osprotocol._foundation.frozen_time import shown_now
@@ -30,7 +31,7 @@ from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try,
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.hosting.hosted import Hosted, hosting
+from osprotocol._runtime.hosting.hosted import Hosted, hosting, recent_snapshots
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
 from osprotocol._runtime.operations.context import recorded_value
@@ -199,11 +200,10 @@ class WorkflowRun:
     def track_changes(self, name: str, root: Any, *, reports_losses: bool) -> ChangeTracker:
         """Track the data of a live object within a step. A loss is a change that cannot be stored."""
         attempt = self._attempt
-        scope = attempt.caller.scope
+        track = partial(SharedState, name, root, attempt.caller.scope, is_strict=False, recent=recent_snapshots())
         if not reports_losses:
-            return SharedState(name, root, scope, is_strict=False, warn=lambda _: None, fail=lambda error: error)
-        warn = attempt.claim.warn_once
-        return SharedState(name, root, scope, is_strict=False, warn=warn, fail=attempt.diagnostics.record)
+            return track(warn=lambda _: None, fail=lambda error: error)
+        return track(warn=attempt.claim.warn_once, fail=attempt.diagnostics.record)
 
     def find_variables(self, holders: Iterable[object], libraries: Collection[str]) -> Variables:
         """Return the run's data that the callbacks in some objects can change. Objects of `libraries` are searched."""
@@ -223,6 +223,9 @@ class ChangeTracker(Protocol):
 
     async def watch(self, call: str, body: Callable[[], Awaitable[Any]], /) -> Any:
         """Run a call, and note what it changes."""
+
+    def begin(self, call: str, /) -> None:
+        """Note the start of a call beside which no other runs. That is cheaper than `watch`."""
 
     def record(self, call: str, step_name: str, /) -> dict[str, Any] | None:
         """Return its changes as JSON data; None if there are none."""

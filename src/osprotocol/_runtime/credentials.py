@@ -7,7 +7,8 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
-from osprotocol._values.state.snapshots import Difference, public_in
+from osprotocol._values.state.readings import public_in
+from osprotocol._values.state.snapshots import Difference
 
 _NAME = re.compile(
     r"(?i)(^_*|(access|api|auth|bearer|refresh)[_-]?)token$|(api[_-]?key|authorization|jwt|password|secret)$"

@@ -49,6 +49,7 @@ class SharedState:
         is_strict: the workflow is strict, so every change that cannot be stored is an error.
         warn: adds a warning to the run's log, once.
         fail: makes an error the reason why the attempt fails, and returns it.
+        recent: the newest snapshot under each name. The next step often gets another object with the same parts.
 
     Attributes:
         has_new_changes: it has recorded a change that release 0.2.0 ignored.
@@ -63,7 +64,9 @@ class SharedState:
         is_strict: bool,
         warn: Callable[[str], None],
         fail: Callable[[UsageError], UsageError],
+        recent: dict[str, Snapshot],
     ) -> None:
+        self._recent = recent
         self._name, self._root, self._scope = name, root, scope
         self._is_strict, self._warn, self._fail = is_strict, warn, fail
         self._running: set[str] = set()
@@ -121,7 +124,7 @@ class SharedState:
 
     @coroutine
     def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
-        self._begin(step)
+        self.begin(step)
         awaited: Any = body()  # a generator, if another state watches it too
         inner, parts_left = awaited if isinstance(awaited, Generator) else awaited.__await__(), _PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
@@ -144,12 +147,13 @@ class SharedState:
             if parts_left > 2 * self._last.size:
                 self._observe(None)
 
-    def _begin(self, step: str) -> None:
+    def begin(self, step: str) -> None:
+        """Note the start of a try. Without `watch`, its changes cannot be told from those of concurrent steps."""
         self.catch_up()
         if self._running:
             self._observe(None)
         else:  # a replay repeats the changes that the workflow has made meanwhile
-            self._stored = self._last = Snapshot(self._name, self._root, partial(self._extent_of, {}))
+            self._stored = self._last = self._snapshot()
             self._observations, self._has_overlap = [], False
             self._private = _private_data(self._last)
         self._running.add(step)
@@ -161,8 +165,13 @@ class SharedState:
         if step in self._doubts:
             self._repeated.setdefault(step, self._last)
 
+    def _snapshot(self) -> Snapshot:
+        earlier = self._last if self._last.readings else self._recent.get(self._name, self._last)
+        self._recent[self._name] = snapshot = earlier.retaken(self._root, partial(self._extent_of, {}))
+        return snapshot
+
     def _observe(self, owner: str | None) -> None:
-        snapshot = Snapshot(self._name, self._root, partial(self._extent_of, {}))
+        snapshot = self._snapshot()
         if differences := self._last.differences(snapshot):
             kept = without_renewals(differences, self._may_be_client)
             self._observations.append(_Observation(kept, owner, frozenset(self._running)))
@@ -207,16 +216,16 @@ class SharedState:
         """Add to a record what the steps that are still running have changed, or may have changed."""
         for step in self._running & (observation.running if observation.owner is None else {observation.owner}):
             for difference in observation.differences:
-                node = self._last.nodes.get(id(difference.node.holder))
+                holder = difference.node.holder
                 try:
                     undo = None if observation.owner is None else undo_of(difference, self._last)
                 except UnstorableError:
                     undo = None
                 if undo is not None:
                     record.setdefault("undo", {}).setdefault(step, []).append(undo)
-                elif node is not None and not isinstance(difference.after, set):  # adding twice does no harm
+                elif holder in self._last and not isinstance(difference.after, set):  # adding twice does no harm
                     with suppress(UnstorableError):  # the change itself is reported as lost
-                        doubt = [path_of(node), _keys(difference)]
+                        doubt = [path_of(self._last.node_of(holder)), _keys(difference)]
                         record.setdefault("doubts", {}).setdefault(step, []).append(doubt)
 
     def _check_repetition(self, step: str, name: str) -> None:
@@ -306,9 +315,10 @@ def _is_container(instance: Any) -> bool:
 def _private_data(snapshot: Snapshot) -> dict[str, bytes]:
     """Return the content of the private attributes that a snapshot has left out, by path."""
     found = {}
-    for node in snapshot.nodes.values():
-        for name, value in attributes_of(node.holder).items() if node.is_public else ():
-            if name not in node.attributes and kind_of(value) not in LIVE:
+    for reading in snapshot.partly_read:
+        node = snapshot.node_of(reading.holder)
+        for name, value in attributes_of(reading.holder).items():
+            if name not in reading.attributes and kind_of(value) not in LIVE:
                 with suppress(TooLargeError, RuntimeError):  # or a thread is changing it
                     found[f"{node.name}.{name}"] = as_json(Content(_PRIVATE_PARTS).read(value))
     return found

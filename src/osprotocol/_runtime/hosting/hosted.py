@@ -33,6 +33,7 @@ from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
+from osprotocol._values.state.snapshots import Snapshot
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running
 
@@ -52,6 +53,12 @@ class IdleChecks(set["Hosted"]):
     """The hosted code of an attempt that has a pending check of whether it is idle."""
 
 
+def recent_snapshots() -> dict[str, Snapshot]:
+    """Return the `Hosted.snapshots` of the code that runs here. Other code keeps none."""
+    hosted = hosting.get()
+    return {} if hosted is None else hosted.snapshots
+
+
 class Hosted:
     """The code of one `ctx.host`, and the operations that it has called.
 
@@ -60,6 +67,7 @@ class Hosted:
         numbering: assigns positions to its operations.
         tasks: those of its code, outside of steps.
         may_continue: during a replay, its code may call another operation without getting an outcome first.
+        snapshots: the newest one of each object that its steps share, by name.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -86,6 +94,7 @@ class Hosted:
         self._rejections = 0
         self._outer = hosting.get()
         self._exposed: set[asyncio.Future[None]] = set()
+        self.snapshots: dict[str, Snapshot] = {}
 
     # ------------------------------------------------------------------ the code
 
@@ -111,6 +120,7 @@ class Hosted:
                 signal = await self._ended(task)
         finally:
             self.is_over = True
+            self.snapshots.clear()
             self._branch.host(None)
             if self.attempt.host_ends is not None:
                 self.attempt.host_ends.remove(self)

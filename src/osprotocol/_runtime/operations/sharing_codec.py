@@ -10,7 +10,7 @@ from typing import Any
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.hosting.hosted import hosting
+from osprotocol._runtime.hosting.hosted import hosting, recent_snapshots
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.signals import Unwind
@@ -101,7 +101,15 @@ class SharingCodec(StepCodec[Any]):
 
     def _new_state(self, name: str, root: Any) -> SharedState:
         claim, scope, fail = self._attempt.claim, self._attempt.caller.scope, self._attempt.diagnostics.record
-        return SharedState(name, root, scope, is_strict=claim.workflow.strict, warn=claim.warn_once, fail=fail)
+        return SharedState(
+            name,
+            root,
+            scope,
+            is_strict=claim.workflow.strict,
+            warn=claim.warn_once,
+            fail=fail,
+            recent=recent_snapshots(),
+        )
 
     async def _catch_up(self) -> None:
         hosted = hosting.get()

@@ -23,7 +23,8 @@ from zlib import crc32
 
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import attributes_of, base_of, kind_of, library_of, set_attribute
-from osprotocol._values.state.snapshots import ABSENT, Difference, Node, Snapshot, items_of
+from osprotocol._values.state.readings import items_of
+from osprotocol._values.state.snapshots import ABSENT, Difference, Node, Snapshot
 from osprotocol._values.tagged.data import TYPE, UnstorableError
 from osprotocol._values.tagged.exceptions import ExceptionReader
 from osprotocol._values.tagged.objects import ObjectWriter, dump_tagged, load_tagged
@@ -47,10 +48,10 @@ class PatchWriter(ObjectWriter):
         self._known = known
 
     def _compound(self, value: Any) -> Any:
-        node = self._known.nodes.get(id(value))
-        if node is None or isinstance(value, tuple | frozenset):  # equal constants may be one object by chance
+        may_be_constant = isinstance(value, tuple | frozenset)  # equal ones may be one object by chance
+        if may_be_constant or value not in self._known:
             return super()._compound(value)
-        return {TYPE: _AT, "value": path_of(node)}
+        return {TYPE: _AT, "value": path_of(self._known.node_of(value))}
 
     def whole(self, value: Any) -> Any:
         """As `write`, but what comes later is not affected if it fails."""

@@ -24,7 +24,8 @@ from osprotocol._values.state.patches import (
     put_list,
     put_members,
 )
-from osprotocol._values.state.snapshots import ABSENT, Difference, Snapshot, items_of
+from osprotocol._values.state.readings import items_of
+from osprotocol._values.state.snapshots import ABSENT, Difference, Snapshot
 from osprotocol._values.tagged.data import UnstorableError
 
 _NUMBERS = (int, float, Decimal)
@@ -36,9 +37,9 @@ def undo_of(difference: Difference, now: Snapshot) -> Change | None:
     Raises:
         UnstorableError: that cannot be stored.
     """
-    node, before, after = now.nodes.get(id(difference.node.holder)), difference.before, difference.after
-    if node is None:
+    if difference.node.holder not in now:
         return None
+    node, before, after = now.node_of(difference.node.holder), difference.before, difference.after
     undo: Change
     if isinstance(after, dict):
         sides = ("before", before), ("after", after)
