@@ -201,7 +201,9 @@ def is_recorded(name: str, call: object, content: Any = None) -> bool:
 def record_of(name: str, call: object, content: Any = None) -> PastOperation | None:
     """The record of that step, even if a retry has undone it; None if the journal does not have it."""
     host = _host()
-    return None if host is None else host.find(NextCall.of_step(step_name(name), call, content))
+    if host is None or not host.past_names:
+        return None
+    return host.find(NextCall.of_step(step_name(name), call, content))
 
 
 def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:

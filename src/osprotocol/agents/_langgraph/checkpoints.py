@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import hashlib
 from base64 import b64decode, b64encode
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from itertools import groupby
 from typing import Any
 
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple, empty_checkpoint
+
+from osprotocol._values.state.list_cache import ListCache
 
 _DIGEST = 20
 
@@ -28,6 +31,7 @@ class CheckpointLog:
         self.values = values or {}
         self.serde = serde
         self._packed: dict[tuple[str, str], tuple[Any, Any]] = {}
+        self._lists: dict[str, ListCache] = defaultdict(lambda: ListCache(self._store_each))
 
     def dump(self, known: Collection[str] = ()) -> dict[str, Any]:
         """The last arguments of the constructor, without the values that are stored elsewhere."""
@@ -43,7 +47,7 @@ class CheckpointLog:
         for name, value in checkpoint["channel_values"].items():
             version, last = checkpoint["channel_versions"].get(name), self._packed.get((namespace, name))
             if name in changed or last is None or last[0] != version:
-                last = self._packed[namespace, name] = (version, self._pack(value))
+                last = self._packed[namespace, name] = (version, self._pack_channel(name, value))
             channels[name] = last[1]
         rest = {"checkpoint": self._store({**checkpoint, "channel_values": {}}), "metadata": self._store(metadata)}
         place = {"namespace": namespace, "id": checkpoint["id"], "parent": parent}
@@ -104,8 +108,14 @@ class CheckpointLog:
                 versions = {name: checkpoint["channel_versions"][name] for name in entry["changed"]}
                 await saver.aput(config, checkpoint, load(entry["metadata"]), versions)
 
+    def _pack_channel(self, name: str, value: Any) -> str | list[str]:
+        return self._lists[name].converted(value) if type(value) is list else self._store(value)
+
     def _pack(self, value: Any) -> str | list[str]:
-        return list(map(self._store, value)) if type(value) is list else self._store(value)
+        return self._store_each(value) if type(value) is list else self._store(value)
+
+    def _store_each(self, values: list[Any]) -> list[str]:
+        return list(map(self._store, values))
 
     def _store(self, value: Any) -> str:
         kind, data = self.serde.dumps_typed(value)

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple
 
 from langgraph.types import Interrupt
 
+from osprotocol._values.state.list_cache import ListCache
 from osprotocol.agents._langgraph.threads import OwnSaver, Questions, interrupts_in
+
+
+class _Copy(NamedTuple):
+    """A value that needs no further copy to be stored."""
+
+    value: Any
 
 
 class _Copies(NamedTuple):
@@ -16,7 +24,7 @@ class _Copies(NamedTuple):
     copy: Callable[[Any], Any]
 
     def dumps_typed(self, value: Any) -> tuple[str, Any]:
-        return "object", self.copy(value)
+        return "object", value.value if isinstance(value, _Copy) else self.copy(value)
 
     def loads_typed(self, data: tuple[str, Any]) -> Any:
         return self.copy(data[1])
@@ -30,12 +38,18 @@ def _copied(value: Any, depth: int = 3) -> Any:
 
 
 class Scratch(OwnSaver):
-    """Keeps the place at which one call of a graph stopped. That call has no thread id."""
+    """Keeps the place at which one call of a graph stopped. That call has no thread id.
+
+    The call continues only from its newest checkpoint, so the data of earlier ones is dropped.
+    """
 
     def __init__(self, copy: Callable[[Any], Any] = _copied) -> None:
         super().__init__(serde=_Copies(copy))
         self.questions = Questions()
         self._interrupts: dict[str, list[Interrupt]] = {}
+        self._lists: dict[str, ListCache] = defaultdict(lambda: ListCache(copy))
+        self._versions: dict[str, dict[str, Any]] = defaultdict(dict)  # by namespace and channel
+        self._subgraphs: dict[str, set[str]] = defaultdict(set)  # namespaces, by the checkpoint of their task
 
     def take_interrupts(self) -> list[tuple[str, Interrupt]]:
         """The interrupts since the last time, each with its place in the graph."""
@@ -48,8 +62,42 @@ class Scratch(OwnSaver):
     def get_delta_channel_history(self, *, config: Any, channels: Sequence[str]) -> Any:
         return super().get_delta_channel_history(config=_in_thread(config), channels=channels)
 
-    def put(self, config: Any, *args: Any) -> Any:
-        return super().put(_in_thread(config), *args)
+    def put(self, config: Any, checkpoint: Any, metadata: Any, new_versions: Any) -> Any:
+        values = dict(checkpoint["channel_values"])
+        for channel in new_versions:
+            if type(values.get(channel)) is list:
+                values[channel] = _Copy(self._lists[channel].converted(values[channel]))
+        saved = super().put(_in_thread(config), {**checkpoint, "channel_values": values}, metadata, new_versions)
+        namespace, previous = config["configurable"]["checkpoint_ns"], config["configurable"].get("checkpoint_id")
+        if ":" in namespace:  # a subgraph that is named after its task ends with that task
+            for outer in metadata.get("parents", {}).values():
+                self._subgraphs[outer].add(namespace)
+        filled = values.keys()  # a delta channel is instead rebuilt from all that came before
+        self._drop_values(namespace, {channel: new_versions[channel] for channel in filled & new_versions.keys()})
+        if previous != checkpoint["id"]:
+            self._drop_writes(namespace, previous, filled)
+            for finished in self._subgraphs.pop(previous, ()):
+                self._drop_namespace(finished)
+        return saved
+
+    def _drop_values(self, namespace: str, new_versions: dict[str, Any]) -> None:
+        for channel, version in new_versions.items():
+            replaced = self._versions[namespace].get(channel)
+            self._versions[namespace][channel] = version
+            if replaced != version:
+                self.blobs.pop(("", namespace, channel, replaced), None)
+
+    def _drop_writes(self, namespace: str, checkpoint_id: str, channels: Collection[str]) -> None:
+        writes = self.writes.get(("", namespace, checkpoint_id), {})
+        for key, (_, channel, *_) in list(writes.items()):
+            if channel in channels:
+                del writes[key]
+
+    def _drop_namespace(self, namespace: str) -> None:
+        for channel, version in self._versions.pop(namespace, {}).items():
+            self.blobs.pop(("", namespace, channel, version), None)
+        for checkpoint_id in self.storage[""].pop(namespace, ()):
+            self.writes.pop(("", namespace, checkpoint_id), None)
 
     def put_writes(self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = "") -> None:
         if not config["configurable"].get("checkpoint_ns") and (interrupts := interrupts_in(writes)):

@@ -45,6 +45,7 @@ class AnswerGuard:
         """Take in the outcome of an execution. It has a `record` if it was replayed, perhaps by other code."""
         if fields.get("skipped") and self._asking is not None and not self._asking.may_skip_answer:
             self._stop("It has run, so check its effects; nothing after it has. Cancel the run")
+        self.unused = list  # it would keep the state of each execution in memory
         is_kept = record is not None and record.is_position_kept
         self._asking, self._effects, self._effects_before = record if is_kept else None, 0, fields.get("effects_so_far")
 

@@ -6,7 +6,8 @@ import copy
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
+from itertools import count, repeat
 from typing import Any
 
 from langchain_core.messages import BaseMessage, convert_to_messages
@@ -15,6 +16,7 @@ from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._runtime.adapters import digest_of_data
+from osprotocol._values.inspection.columns import address
 from osprotocol._values.inspection.kinds import LIVE, fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
 from osprotocol.agents._internals import require_internal
@@ -64,6 +66,16 @@ def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
     return _with_ids(update, keys, lambda id: id or random_uuid(), copies=False)
 
 
+def identify_messages_in(state: Any, keys: frozenset[str]) -> None:
+    """Give ids to the messages that a node has put into its state in place."""
+    parts = parts_of_state(state)
+    with_message_ids(state, frozenset(key for key in keys if not _all_have_ids(parts.get(key))))
+
+
+def _all_have_ids(messages: Any) -> bool:
+    return isinstance(messages, list) and all(map(getattr, messages, repeat("id"), repeat(None)))
+
+
 def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], str], *, copies: bool) -> Any:
     def identified(value: Any) -> Any:
         if isinstance(value, list):
@@ -98,14 +110,24 @@ def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], 
 
 def without_state(result: Any, state: Any) -> Any:
     """A result in which the objects of the state, and its messages, are references."""
-    places: dict[int, list[Any]] = {}
-    for key, part in parts_of_state(state).items():
-        for at, item in enumerate(part) if isinstance(part, list) else ():
-            if isinstance(item, BaseMessage):
-                places[id(item)] = [key, at]
-        if kind_of(part) != "atom" and not isinstance(part, tuple):
-            places[id(part)] = [key]
-    return _mapped(result, lambda value: {_FROM_STATE: places[id(value)]} if id(value) in places else value)
+    parts = parts_of_state(state)
+    keys = {
+        address(part): key for key, part in parts.items() if kind_of(part) != "atom" and not isinstance(part, tuple)
+    }
+
+    @cache
+    def indexes_in(key: str) -> dict[int, int]:
+        return dict(zip(map(address, parts[key]), count())) if isinstance(parts[key], list) else {}
+
+    def referred(value: Any) -> Any:
+        if address(value) in keys:
+            return {_FROM_STATE: [keys[address(value)]]}
+        for key in reversed(parts) if isinstance(value, BaseMessage) else ():
+            if (at := indexes_in(key).get(address(value))) is not None:
+                return {_FROM_STATE: [key, at]}
+        return value
+
+    return _mapped(result, referred)
 
 
 def with_state(result: Any, state: Any) -> Any:

@@ -29,7 +29,13 @@ from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
 from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, sender
-from osprotocol.agents._langgraph.state import parts_of_state, with_message_ids, with_state, without_state
+from osprotocol.agents._langgraph.state import (
+    identify_messages_in,
+    parts_of_state,
+    with_message_ids,
+    with_state,
+    without_state,
+)
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.tools import NodeTools, node_tools
@@ -241,7 +247,7 @@ class NodeStep:
             self._note_progress(is_finished=is_finished)
 
     def _prepared(self, result: Any, sending: Sender | None) -> Any:
-        with_message_ids(self._state, self._keys)  # those that the node has put there itself
+        identify_messages_in(self._state, self._keys)
         result = with_message_ids(result, self._keys)
         if sending is not None:
             sending.settle(result, ("", ""))

@@ -83,7 +83,10 @@ class NodeTools:
         if call.is_finished:
             return with_state(_VALUES.load(call.record.fields["result"]), state)
         for shared in self._shared.values():
-            run = partial(shared.watch, call.place, run)
+            if len(self.calls.by_place) > 1:
+                run = partial(shared.watch, call.place, run)
+            else:
+                shared.begin(call.place)
         with setting(model_call, call):
             result = await run()
         stored = call.record.commit(
