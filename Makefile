@@ -224,8 +224,9 @@ bench-calls: setup # Measure calls beside one-step runs, and count lost calls, o
 bench-processes: setup # Measure steps in processes beside steps in threads
 	$(BIN)/python benchmarks/processes.py
 
-bench-agents: setup # Measure an agent with a long conversation; `make setup-agents` installs its framework
+bench-agents: setup-agents # Measure an agent and a graph with a long conversation
 	$(BIN)/python benchmarks/agents.py
+	$(BIN)/python benchmarks/graph.py
 
 docs: setup ## Write the generated parts of the documents
 	$(BIN)/python docs/generate.py
