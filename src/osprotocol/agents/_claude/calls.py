@@ -5,17 +5,15 @@ from __future__ import annotations
 import asyncio
 import os
 from contextlib import suppress
-from contextvars import ContextVar
-from copy import copy
 from typing import Any
 
 from claude_agent_sdk import ClaudeAgentOptions, Message, ToolResultBlock
-from mcp.server.lowlevel import server as mcp_server
 
 from osprotocol._foundation.ids import random_uuid
+from osprotocol.agents._claude.modes import Modes
 from osprotocol.agents._claude.transcript import Call, Transcript, blocks_of
 from osprotocol.agents._claude.variables import Changes
-from osprotocol.agents._hosted import setting, warn
+from osprotocol.agents._hosted import warn
 
 STALE = (
     "This call belongs to an earlier turn, and its outcome is unknown here: it may have run, or have been rejected. "
@@ -24,7 +22,6 @@ STALE = (
 _RESULT_LOST = "This call has run, but its result was lost in a crash. Do not make it again."
 RESPONSE_S, _SUBAGENT_S, _FIRST_ENTRY_S = 600, 60, 10
 """How long a call waits for its entry in the transcript. Claude may be receiving the rest of the response."""
-_meta: ContextVar[Any] = ContextVar("osprotocol_mcp_meta", default=None)
 
 
 class Calls:
@@ -32,8 +29,10 @@ class Calls:
 
     Attributes:
         resumed: the call that Claude makes before it asks its model.
+        refused: that call, if Claude has gone on without asking about it, as after an edit of a file that has changed.
         queued: the other open calls. Claude resumes only one, so each gets a process of its own.
         checked: those that Claude has asked about.
+        failure: why no tool can run. The hooks then stop Claude before it asks its model.
         directory: of Claude's shell, relative to `root`.
     """
 
@@ -49,6 +48,9 @@ class Calls:
         self._cut_off: list[Call] = []
         self.root, self.directory = os.path.realpath(options.cwd or "."), "."
         self.resumed: Call | None = None
+        self.refused: Call | None = None
+        self.failure: Exception | None = None
+        self.modes = Modes(options)
         self.queued: list[Call] = []
         self.checked: list[Call] = []
 
@@ -77,10 +79,21 @@ class Calls:
         unended = {name for name, entries in files.items() if name and not _has_answered(entries)}
         for call in transcript.calls:
             fields = call.record.fields
-            if "key" in fields and call not in left and (call.file in unended or "result" not in fields):
-                self._cut_off += [] if fields.get("repeated") else [call]
+            if call not in left and _is_cut_off(call, unended):
+                self._cut_off.append(call)
             if transcript.added and call not in self.queued:
                 self.directory = fields.get("directory", self.directory)
+
+    def is_resuming(self, id: str | None) -> bool:
+        """Whether an id means the resumed call. Once that has ended, the model may give its id to another."""
+        call = self.resumed
+        return call is not None and call.id == id and call.is_open and self.refused is None
+
+    def end_resuming(self) -> None:
+        """Note that Claude is past the resumed call. If it was refused, no later call inherits its approval."""
+        if self.resumed is not None and self.resumed not in self.checked:
+            self.refused = self.resumed
+            self.refused.record.update(refused=True)
 
     def _open(self) -> list[Call]:
         return [one for one in self._transcript.calls if one.is_open and not one.file]
@@ -99,18 +112,15 @@ class Calls:
         """The call that a hook is asked about, once the transcript has the response that made it."""
         transcript, id, agent = self._transcript, asked["tool_use_id"], asked.get("agent_id", "")
 
-        def look() -> Call | None:
-            taken = {(one.response, one.place) for one in self.checked}
-            own = (one for one in transcript.calls if (agent in one.file if agent else not one.file) and one.is_open)
-            return next((one for one in own if one.id == id and (one.response, one.place) not in taken), None)
-
         limit_s = (_SUBAGENT_S if agent else RESPONSE_S) if transcript.added else self._first_entry_s
-        call = self.resumed if self.resumed and self.resumed.id == id and not self.checked else None
+        call = self.resumed if self.is_resuming(id) and not self.checked else None
         with suppress(TimeoutError):
             async with asyncio.timeout(limit_s):
-                while (call := call or look()) is None:
+                while (call := call or self._unchecked(id, agent)) is None and self.failure is None:
                     transcript.grown.clear()
                     await transcript.grown.wait()
+        if self.failure is not None:
+            raise self.failure
         if transcript.is_closed:
             await asyncio.Event().wait()  # until the process is stopped
         if call is None:
@@ -126,6 +136,15 @@ class Calls:
             earlier.record.update(repeated=True)
         return call
 
+    def _unchecked(self, id: str, agent: str) -> Call | None:
+        """The first open call with an id that Claude has neither asked about nor refused."""
+        taken = {(call.response, call.place) for call in (*self.checked, self.refused) if call is not None}
+        for call in self._transcript.calls:
+            is_own = agent in call.file if agent else not call.file
+            if is_own and call.is_open and call.id == id and (call.response, call.place) not in taken:
+                return call
+        return None
+
     def give_key(self, call: Call) -> None:
         """Give a call its key. The first has that of its step, as in the releases up to 0.3.0."""
         if call.record.key is None:
@@ -136,22 +155,28 @@ class Calls:
         """The newest call with an id."""
         return next((one for one in reversed(self.checked) if one.id == id and agent in one.file), None)
 
-    def current_key(self) -> str:
-        """The key of the call that an in-process tool executes here; elsewhere, that of the step."""
-        request = mcp_server.request_ctx.get(None) if hasattr(mcp_server, "request_ctx") else None  # mcp 1
-        meta = dict((_meta.get() if request is None else request.meta) or {})
-        call = self.running(meta.get("claudecode/toolUseId"), meta.get("claudecode/agentId", ""))
-        return (call.record.key if call else None) or self._key
+    def awaits_result_of(self, tool: str) -> bool:
+        """Whether a call of a tool has passed the policy, and has not ended."""
+        records = (call.record for call in self._unanswered if call.tool == tool)
+        return any(record.key and "result" not in record.fields for record in records)
+
+    def abort(self, error: Exception) -> None:
+        """Fail the session from an in-process server. Its calls stay open for a retry."""
+        self.failure = error
+        self._transcript.is_closed = True
+        self._transcript.grown.set()
 
     async def commit(self, call: Call, asked: Any, **fields: Any) -> None:
-        """Store fields, with the directory that a hook reports. Claude waits for that hook."""
+        """Store fields, with the directory and the mode that a hook reports. Claude waits for that hook."""
         if not (call.file or any(one.is_waiting for one in self.checked if one is not call)):  # that one may change it
             self.directory = fields["directory"] = os.path.relpath(asked["cwd"], self.root)  # noqa: ASYNC240 - no I/O
         await self._changes.store()
-        await asyncio.wrap_future(call.record.commit(**fields))
+        await asyncio.wrap_future(call.record.commit(**fields, **self.modes.note(asked)))
 
     async def after_call(self, asked: Any, id: str | None, context: Any, hook: Any = None) -> Any:
         """Commit a call, after a `hook` of the user's. Its result counts only if no other hook can change it."""
+        if self.failure is not None and "error" in asked:
+            return {}
         answer = {} if hook is None else await hook(asked, id, context)
         if (call := self.running(id, asked.get("agent_id", ""))) is not None and not asked.get("is_interrupt"):
             output = answer.get("hookSpecificOutput", {})
@@ -159,11 +184,13 @@ class Calls:
             is_final = self._filters == (hook is not None) and "decision" not in answer
             if not (is_final and call.tool.startswith("mcp__") and isinstance(result, list | str)):
                 result = call.record.fields.get("result", _RESULT_LOST)
-            await self.commit(call, asked, result=asked.get("error", result), failed="error" in asked)
+            await self.commit(call, asked, result=asked.get("error", result), failed="error" in asked, executed=True)
         return answer
 
     async def after_batch(self, asked: Any, id: str | None, context: Any) -> Any:
         """Commit the results as the model receives them, before it does."""
+        if self.failure is not None:
+            return {"continue_": False}
         for one in {one["tool_use_id"]: one for one in asked["tool_calls"]}.values():
             call = self.running(one["tool_use_id"], asked.get("agent_id", ""))
             if call and "tool_response" in one and not call.is_put_off(call.id, one["tool_response"]):
@@ -185,20 +212,14 @@ class Calls:
                     call.record.commit(result=block.content or "", failed=bool(block.is_error))
 
 
+def _is_cut_off(call: Call, unended_files: set[str]) -> bool:
+    """Whether a call has begun, and an equal one would be its repetition."""
+    fields = call.record.fields
+    if "key" not in fields or fields.get("repeated") or fields.get("refused"):
+        return False
+    return call.file in unended_files or "result" not in fields
+
+
 def _has_answered(entries: list[Any]) -> bool:
     said = [one for one in entries if one["type"] in ("user", "assistant")][-1:]
     return any(one["type"] == "assistant" and not blocks_of(one, "tool_use") for one in said)
-
-
-def with_call_ids(config: Any) -> Any:
-    """A copy of an in-process server, whose tools can tell which call they execute."""
-
-    async def note_call(request: Any, call_next: Any) -> Any:
-        with setting(_meta, request.meta):
-            return await call_next(request)
-
-    if not hasattr(config.get("instance"), "middleware"):
-        return config
-    server = copy(config["instance"])
-    server.middleware = [note_call, *server.middleware]
-    return config | {"instance": server}

@@ -61,13 +61,26 @@ class Hooks:
     async def _prompted(self, asked: Any, id: str | None, context: Any) -> Any:
         """Claude prompts itself after a resumed call. Its model must wait for the results of the others."""
         self.is_prompted = True
-        return {"decision": "block", "reason": "Another call comes first."} if self._calls.queued else {}
+        is_past_refusal = self._calls.refused is not None
+        self._calls.end_resuming()
+        if self._calls.queued or self._calls.failure:
+            return {"decision": "block", "reason": "Another call comes first."}
+        if is_past_refusal or not (notice := self.refusal_notice()):
+            return {}
+        return {"hookSpecificOutput": {"hookEventName": "UserPromptSubmit", "additionalContext": notice}}
+
+    def refusal_notice(self) -> str:
+        """What people have said against a call that Claude has refused. Its own error tells the model to try again."""
+        call, decision = self._calls.refused, self.decision
+        if call is None or decision is None or not decision.notice:
+            return ""
+        return f"About your failed call of {call.tool} ({call.id}): {decision.notice.strip()}"
 
     async def _once(self, place: str, hook: HookCallback, asked: Any, id: str | None, context: Any) -> Any:
         """Claude asks a hook of the user's again when it resumes a call. The hook hears only of changed arguments."""
         call, is_first = self._calls.resumed, place not in self._asked
         self._asked.add(place)
-        if call is not None and is_first and (call.id, call.tool) == (id, asked["tool_name"]):
+        if call is not None and is_first and self._calls.is_resuming(id) and call.tool == asked["tool_name"]:
             if self.decision is not None and self.decision.arguments != asked["tool_input"]:
                 asked, place = {**asked, "tool_input": self.decision.arguments}, f"{place} edited"
             if place in self.earlier_answers:
@@ -94,7 +107,8 @@ class Hooks:
             shown = {"input": asked["tool_input"]} if kind == "defer" else {}  # Claude normalizes what the model gave
             await self._calls.commit(call, asked, answer=answer, hooks=hooks, **shown)
         except Exception as error:  # noqa: BLE001 - Claude would go on without the policy
-            self.failure = error
+            if error is not self._calls.failure:  # `after_batch` has yet to stop Claude
+                self.failure = error
             return _answer("deny", permissionDecisionReason="The policy failed.") | {"continue_": False}
         return answer
 

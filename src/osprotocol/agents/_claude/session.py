@@ -24,15 +24,17 @@ from claude_agent_sdk.types import DeferredToolUse
 
 from osprotocol._runtime.adapters import AgentStep
 from osprotocol.agents._calls import CallRecord
-from osprotocol.agents._claude.calls import Calls, with_call_ids
+from osprotocol.agents._claude.calls import Calls
 from osprotocol.agents._claude.closures import ClosedOver
 from osprotocol.agents._claude.hooks import Hooks
 from osprotocol.agents._claude.sending import Sender
+from osprotocol.agents._claude.servers import Servers, call_key
 from osprotocol.agents._claude.totals import Turns, added_up, out_of_turns, session_error, spent_in
 from osprotocol.agents._claude.transcript import FOR_CALLER, Call, Entries, Transcript, is_prompt
 from osprotocol.agents._claude.variables import Changes
 from osprotocol.agents._decisions import Outcome
 from osprotocol.agents._hosted import agent_step, key_prefix, this_run, warn
+from osprotocol.agents._mcp_sessions import warn_of_new_session
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._usage import warn_of_missing_usage
 from osprotocol.agents.policy import Policy
@@ -147,11 +149,15 @@ class _Session:
         self._continues = bool(turn.past or self._transcript.added)
         self._has_prompt = turn.past[-1].owes_prompt if turn.past else not self._continues
         self._is_last_turn = self._is_before_request = False
-        step.use_keys(self._calls.current_key)
+        self._servers = Servers(turn.options, self._calls)
+        step_key = step.idempotency_key
+        step.use_keys(lambda: call_key.get() or step_key)
 
     async def run(self, is_repeated: bool) -> Part:
         transcript, part = self._transcript, None
         await self._open(is_repeated)
+        self._calls.modes.recover(transcript.calls, continues_turn=self._continues)
+        self._warn_of_new_sessions()
         try:
             part = await self._run()
         except Exception as error:
@@ -202,13 +208,19 @@ class _Session:
                 hooks.decision, hooks.earlier_answers = self._turn.decision, last.hook_answers
             hooks.earlier_answers = hooks.earlier_answers | call.record.fields.get("hooks", {})
 
+    def _warn_of_new_sessions(self) -> None:
+        """Each process connects to the external servers again."""
+        parts = [part.entries for part in (*self._turn.earlier, *self._past)]
+        for server in self._servers.external_names(self._transcript.executed_calls(parts)):
+            warn_of_new_session(server)
+
     def _options(self) -> ClaudeAgentOptions:
         given = self._given
         changes: dict[str, Any] = {"session_store": self._transcript, "session_store_flush": "eager"}
         if self._turn.stream or (self._turn.policy is not None and given.max_turns):
             changes["include_partial_messages"] = True
         if isinstance(given.mcp_servers, dict):
-            changes["mcp_servers"] = {name: with_call_ids(one) for name, one in given.mcp_servers.items()}
+            changes["mcp_servers"] = self._servers.with_keys()
         if given.enable_file_checkpointing and given.session_store is None:  # our store then leaves the files in place
             env = given.env | {"CLAUDE_CODE_ENABLE_SDK_FILE_CHECKPOINTING": "true"}
             changes |= {"enable_file_checkpointing": False, "env": env}
@@ -218,7 +230,7 @@ class _Session:
         if self._continues:
             changes |= dict.fromkeys(("session_id", "resume_session_at", "resume_drops_turn"))
             changes |= {"fork_session": False} | self._limits_left() | self._directory()
-        return replace(given, hooks=self._hooks.matchers(), **changes)
+        return self._calls.modes.restore(replace(given, hooks=self._hooks.matchers(), **changes))
 
     def _directory(self) -> dict[str, Any]:
         """The options that start Claude where its shell was, in the same project."""
@@ -263,6 +275,7 @@ class _Session:
         part = self._part(result)
         call = self._held(result)
         self._check_approvals(call)
+        self._check_decided_call()
         if result.deferred_tool_use is not None:
             return self._defer(part, result.deferred_tool_use, call)
         if not self._calls.queued:
@@ -294,8 +307,8 @@ class _Session:
 
     def _final_result(self, earlier: list[ResultMessage]) -> ResultMessage:
         """Return the result of the process, or raise the reason why it has none that counts."""
-        if self._hooks.failure is not None:
-            raise self._hooks.failure
+        if (failure := self._hooks.failure or self._calls.failure) is not None:
+            raise failure
         if not self._results:
             raise RuntimeError("the session ended without a result")
         if self._is_last_turn:
@@ -303,7 +316,7 @@ class _Session:
         return self._results[-1]
 
     def _check_approvals(self, stopped_for: Call | None) -> None:
-        """Check that Claude has stopped for a call that needs people, and has resumed the one that they decided."""
+        """Check that Claude has stopped for a call that needs people."""
         for call in self._calls.checked:
             is_refused = call.is_held and not (call.is_waiting or call.record.fields["hooks"])
             if is_refused:
@@ -311,8 +324,18 @@ class _Session:
         unasked = self._hooks.unasked()
         if unasked and stopped_for is None:
             raise RuntimeError(f"Claude did not stop for the approval of {unasked[0].tool}, so the call has not run")
-        if self._hooks.decision is not None and self._calls.resumed not in self._calls.checked:
+
+    def _check_decided_call(self) -> None:
+        """Check that Claude has resumed the call that people decided, if only to refuse it."""
+        call, decision = self._calls.resumed, self._hooks.decision
+        if call is None or decision is None or call in self._calls.checked:
+            return
+        if call.outcome != "error":
             raise RuntimeError("Claude did not resume the call that people have decided, so it has not run")
+        if decision.allowed and decision.was_asked:
+            warn(f"Claude has refused an approved call of {call.tool} itself, and told its model why", in_steps=True)
+        if self._calls.queued and (notice := self._hooks.refusal_notice()):  # there was no prompt to add it to
+            self._transcript.write(type="user", isMeta=True, message={"role": "user", "content": notice})
 
     def _defer(self, part: Part, held: DeferredToolUse, call: Call | None) -> Part:
         """Leave the session so that it can resume at a deferred call. Without a `call`, the user's hook deferred it."""

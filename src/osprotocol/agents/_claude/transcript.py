@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import product, takewhile
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from claude_agent_sdk import ClaudeAgentOptions, SessionStore, project_key_for_directory
 
@@ -41,6 +41,7 @@ class Call:
     is_open: bool = True
     is_deferred: bool = False
     is_for_caller: bool = False
+    outcome: Literal["result", "error"] | None = None
 
     @cached_property
     def record(self) -> CallRecord:
@@ -145,17 +146,26 @@ class Transcript(SessionStore):
                 self._index(name, entries)
         self.is_copy = bool(ours) and _uuids(self.files[""]) != known
 
+    def executed_calls(self, parts: list[Entries]) -> list[Call]:
+        """The calls that have reached their tools, in this step or in some earlier ones."""
+        responses = _uuids([entry for part in (*parts, self.added) for entries in part.values() for entry in entries])
+        own = (call for call in self.calls if call.response in responses)
+        return [call for call in own if call.outcome == "result" or call.record.fields.get("executed")]
+
     def _index(self, name: str, entries: list[Any]) -> None:
         self.files.setdefault(name, []).extend(entries)
         waiting = [one for one in self.calls if one.is_open and one.file == name]
         for entry in entries:
-            results, note = [one["tool_use_id"] for one in blocks_of(entry, "tool_result")], entry.get("attachment", {})
+            results = blocks_of(entry, "tool_result")
+            note = entry.get("attachment", {})
             for call in waiting:
                 call.is_deferred |= (note.get("type"), note.get("toolUseID")) == ("hook_deferred_tool", call.id)
                 call.is_for_caller |= (entry.get("type"), entry.get("id")) == (FOR_CALLER, call.id)
-                call.is_open = not (call.id in results or is_prompt(entry))
-                if call.id in results:
-                    results.remove(call.id)
+                result = next((block for block in results if block["tool_use_id"] == call.id), None)
+                call.is_open = result is None and not is_prompt(entry)
+                if result is not None:
+                    call.outcome = "error" if result.get("is_error") else "result"
+                    results.remove(result)
             uses = enumerate(blocks_of(entry, "tool_use"))
             new = [Call(name, entry["uuid"], place, one["id"], one["name"], one["input"]) for place, one in uses]
             self.calls += new

@@ -1,0 +1,84 @@
+"""Claude's MCP servers: which call an in-process tool executes, and which servers start again with each process."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Awaitable, Callable, Iterable
+from contextvars import ContextVar
+from copy import copy
+from functools import partial
+from typing import Any
+
+from claude_agent_sdk import ClaudeAgentOptions
+from mcp.types import CallToolRequest
+
+from osprotocol.agents._claude.calls import Calls
+from osprotocol.agents._claude.transcript import Call
+from osprotocol.agents._hosted import setting
+from osprotocol.agents._internals import require_internal
+from osprotocol.errors import WorkflowDefinitionError
+
+_CALL_ID = "claudecode/toolUseId"
+_AGENT_ID = "claudecode/agentId"
+call_key: ContextVar[str | None] = ContextVar("osprotocol_claude_call_key", default=None)
+"""The key of the call that an in-process tool executes here."""
+
+
+class Servers:
+    """The servers of one Claude process."""
+
+    def __init__(self, options: ClaudeAgentOptions, calls: Calls) -> None:
+        self._config_by_name: dict[str, Any] = options.mcp_servers if isinstance(options.mcp_servers, dict) else {}
+        self._calls = calls
+
+    def external_names(self, calls: Iterable[Call]) -> list[str]:
+        """Return the servers of some calls, except those in this process."""
+        names = {self._server_of(call.tool) for call in calls if call.tool.startswith("mcp__")}
+        return sorted(name for name in names if "instance" not in self._config_by_name.get(name, {}))
+
+    def _server_of(self, tool: str) -> str:
+        configured = [name for name in self._config_by_name if tool.startswith(_tool_name(name, ""))]
+        return max(configured, key=len, default=tool.split("__")[1])  # settings and plugins have servers too
+
+    def with_keys(self) -> dict[str, Any]:
+        """Return `mcp_servers` with copies of the in-process servers, whose tools have a `call_key`."""
+        return {
+            name: config | {"instance": self._copy(name, config["instance"])} if "instance" in config else config
+            for name, config in self._config_by_name.items()
+        }
+
+    def _copy(self, name: str, original: Any) -> Any:
+        async def middleware(request: Any, call_next: Any) -> Any:
+            if request.method != "tools/call":
+                return await call_next(request)
+            return await self._execute(name, request.params["name"], request.meta, partial(call_next, request))
+
+        async def handler(request: Any) -> Any:
+            run = partial(original.request_handlers[CallToolRequest], request)
+            return await self._execute(name, request.params.name, request.params.meta, run)
+
+        server = copy(original)
+        if hasattr(server, "middleware"):
+            server.middleware = [middleware, *server.middleware]
+            return server
+        require_internal(hasattr(server, "request_handlers"), "mcp", "Server.middleware")
+        if CallToolRequest in server.request_handlers:  # mcp 1
+            server.request_handlers = server.request_handlers | {CallToolRequest: handler}
+        return server
+
+    async def _execute(self, server: str, tool: str, meta: Any, run: Callable[[], Awaitable[Any]]) -> Any:
+        ids = dict(meta or {})
+        call = self._calls.running(ids.get(_CALL_ID), ids.get(_AGENT_ID, ""))
+        # Claude also calls tools for itself, such as that of `permission_prompt_tool_name`.
+        if self._calls.awaits_result_of(_tool_name(server, tool)):
+            try:
+                require_internal(call, "claude-agent-sdk", f"{_CALL_ID} in the call of a tool")
+            except WorkflowDefinitionError as error:
+                self._calls.abort(error)  # or the server would make it a text for the model
+                raise
+        with setting(call_key, None if call is None else call.record.key):
+            return await run()
+
+
+def _tool_name(server: str, tool: str) -> str:
+    return re.sub(r"[^A-Za-z0-9_-]", "_", f"mcp__{server}__{tool}")
