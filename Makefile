@@ -156,7 +156,7 @@ test-celery-reference: setup # Run the bridge's scenarios on Celery's own worker
 	$(BIN)/pytest --set long tests/celery $(PYTEST_ARGS)
 
 setup-agents: setup # Install the agent frameworks in .venv
-	@$(BIN)/python -c 'import ag_ui, agents, claude_agent_sdk, deepagents, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \
+	@$(BIN)/python -c 'import ag_ui, agents, claude_agent_sdk, deepagents, fastmcp, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \
 	  $(BIN)/uv -q pip install -p $(VENV) -c constraints.txt --no-build-isolation -e '.[claude,langchain,openai-agents,pydantic-ai,test-agents]'
 
 test-agents: setup-agents # Test with the agent frameworks
