@@ -525,7 +525,7 @@ class Weather(MCPServer):
     connect = cleanup = list_prompts = get_prompt = None
 
 
-@suite.program("MCP servers, with `require_approval`", in_turn(call("ask"), call("seed")))
+@suite.program("MCP servers, with `require_approval`", in_turn(call("ask"), call("seed")), notes="new session")
 async def mcp_server(run):
     server = Weather(require_approval={"seed": "always"})
     return (await ask(run, clerk(mcp_servers=[server]), ours={"policy": {"*": Allow()}})).final_output
