@@ -13,7 +13,10 @@ STABLE_REPLAY: Final = 2
 SAFE_RECOVERY: Final = 3
 """Cleanups that wait for a person or for matching code, and what else 0.3.0 would execute or end wrongly."""
 STOPPED_WORK: Final = 4
-"""Cleanups of branches and of hosted tasks that 0.4.0 would reach later or drop, and the reasons of cancelled items."""
+"""Cleanups of branches and of hosted tasks that 0.4.0 would reach later or drop, and the reasons of cancelled items.
+
+Also the tool calls that `run_graph` hands over to `Durable`, which 0.4.0 would execute again.
+"""
 SAGAS: Final = 5
 """The blocks of `ctx.saga`, whose undos an older worker would not run."""
 NEWEST_FORMAT: Final = SAGAS

@@ -6,10 +6,13 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
-from typing import Any, NamedTuple
+from types import new_class
+from typing import Annotated, Any, NamedTuple
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._runtime.adapters import about
+from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent, handover
+from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.context import Context
 
 require_extra("langchain", "osprotocol.agents.langchain")
@@ -17,6 +20,7 @@ require_extra("langchain", "osprotocol.agents.langchain")
 import copy
 
 from langchain.agents.middleware import AgentMiddleware, ModelRequest, ModelResponse, ToolCallRequest
+from langchain.agents.middleware.types import PrivateStateAttr
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.messages import ToolMessage
 from langchain_core.tools import StructuredTool
@@ -38,7 +42,7 @@ from osprotocol.agents._hosted import (
     step_records,
     workflow_context,
 )
-from osprotocol.agents._langchain.agents import current_turn
+from osprotocol.agents._langchain.agents import current_turn, with_guards
 from osprotocol.agents._langchain.graphs import install
 from osprotocol.agents._langchain.guards import Allowed, ToolGuards, allowed, label_of, refusal, tool_guards
 from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
@@ -90,7 +94,7 @@ class _Permit(NamedTuple):
 
 
 class Durable(AgentMiddleware[Any, Any, Any]):
-    """Makes an agent durable in a workflow: ``await ctx.host(agent.ainvoke(...))``.
+    """Makes an agent durable in a workflow: ``await ctx.host(agent.ainvoke(...))``, or as a node in `run_graph`.
 
     Each request to the model and each call of a tool is a step of the run. Tools can need an approval. Put it last in
     the list of middleware, after those that choose a model. Outside a workflow, it has no effect, except that a
@@ -122,6 +126,9 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self._tool_settings = tools or {}
         self._agents = frozenset(agents)
         self._streams = stream
+        guard = partial(with_guards, self)
+        agent = DurableAgent(self._rules, self._model_settings, self._tool_settings, self._agents, guard)
+        self.state_schema: Any = _with_channel(self.state_schema, agent)
 
     def wrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
@@ -252,6 +259,14 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         return History(host_records(id, content), step_records(step, {"id": id, "arguments": arguments}, content))
 
 
+def _with_channel(schema: Any, agent: DurableAgent) -> type:
+    """Extend a state by the private key under which `run_graph` finds the options of `Durable`."""
+    channel = AgentChannel(object)
+    channel.agent = agent
+    body = {"__annotations__": {AGENT_KEY: Annotated[Any, channel, PrivateStateAttr]}}
+    return new_class(schema.__name__, (schema,), {"total": False}, lambda namespace: namespace.update(body))
+
+
 def _had_policy(tried: _Try) -> bool:
     """Whether an earlier pass may have decided about a call. That stands even if the policy was removed since."""
     if "verdicts" in tried.record.fields or has_lone_verdicts():
@@ -289,11 +304,12 @@ async def _decision(policy: Policy, tried: _Try) -> tuple[Outcome | Result, Any]
         except ValidationError:
             is_valid = False  # the tool's own validators may accept them
     answer = next((one.id for one in reversed(request.state["messages"]) if getattr(one, "tool_calls", None)), None)
+    rule, from_graph = rule_for(policy, name, arguments), handover.get()
     verdict = Verdict(
         policy,
         name,
         arguments,
-        rule_for(policy, name, arguments),
+        rule if from_graph is None else from_graph.completed(rule),
         [answer, call["id"]],
         lambda approved: tried.history(call["args"] if approved == arguments else approved),
         tried.record if tried.record.is_durable else None,
@@ -373,5 +389,9 @@ async def _guarded(agents: frozenset[str], handler: Handler, request: ToolCallRe
 
 
 def _nobody_to_ask(tool: str) -> WorkflowDefinitionError:
-    advice = "run the agent with ctx.host, and name the tools that run agents in Durable(agents=[...])"
+    if node_tools.get(None) is None:
+        advice = "run the agent with ctx.host, or as a node of a graph that run_graph runs"
+    else:
+        advice = "give the agent itself to add_node, not a function that calls it"
+    advice += "; name a tool that runs an agent in Durable(agents=[...])"
     return WorkflowDefinitionError(tool, f"needs an approval, but nobody can be asked here; {advice}")

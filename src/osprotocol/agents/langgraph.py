@@ -9,6 +9,7 @@ from typing import Any
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._runtime.adapters import about, as_first_seen
+from osprotocol.agents._langchain.warnings import is_in_run_graph
 
 require_extra("langgraph", "osprotocol.agents.langgraph")
 
@@ -59,8 +60,8 @@ async def run_graph(
         config: as for ``ainvoke``.
         at_most_once: the names of steps, such as ``pay`` or ``SUBGRAPH.pay``. After a crash in one of them, a person
             decides whether it runs again.
-        approvers: names of the people or groups who may answer its interrupts and breakpoints. Default: everyone who
-            may answer requests.
+        approvers: names of the people or groups who may answer its interrupts and breakpoints, and an `Ask` that names
+            none. Default: everyone who may answer requests.
         timeout: seconds, or a timedelta, until each of these requests expires. An expired approval counts as rejected.
             Default: never.
         stream: True sends the models' text as parts. ``"events"`` also sends tool calls and their results.
@@ -81,7 +82,7 @@ async def run_graph(
         raise InvalidOptionError("run_graph.stream_mode", problem)
     rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
     run = GraphRun(
-        frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once), GraphTranscript(stream)
+        frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once), GraphTranscript(stream), rules
     )
     rewriter = Rewriter(run)
     durable = rewriter.graph(graph)
@@ -91,6 +92,7 @@ async def run_graph(
     has_breakpoints = rewriter.has_breakpoints or any(options.get(f"interrupt_{when}") for when in ("before", "after"))
 
     async def drive() -> Any:
+        is_in_run_graph.set(True)  # in the context of this `ctx.host` alone
         given = with_input_ids(input, message_keys(graph), "")
         if not isinstance(graph.checkpointer, BaseCheckpointSaver):
             own = durable.copy({"checkpointer": Scratch(lambda value: Copier().copy(value))})

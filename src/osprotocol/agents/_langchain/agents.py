@@ -184,13 +184,10 @@ def with_turn(graph: Pregel, content: Any) -> Pregel:
     tools = unmatched(graph.nodes["tools"].bound) if graph.nodes.keys() >= {"model", "tools"} else None
     if not isinstance(tools, ToolNode):
         return graph
-    require_internal(hasattr(tools, "_awrap_tool_call"), "langgraph-prebuilt", "ToolNode._awrap_tool_call")
-    if tools._awrap_tool_call is None:
+    if _middleware_of(tools) is None:
         return graph
     made, turn = copy.copy(graph), Turn(content, is_resumed=isinstance(graph.checkpointer, Scratch))
-    own = copy.copy(tools)
-    own._awrap_tool_call = partial(turn.call_tool, tools._awrap_tool_call)
-    own.afunc = MethodType(tools.afunc.__func__, own)
+    own = _through(turn, tools)
     made.nodes = {
         name: node.copy({"bound": _Node(turn, name, own if name == "tools" else unmatched(node.bound))})
         if name != START
@@ -202,3 +199,22 @@ def with_turn(graph: Pregel, content: Any) -> Pregel:
     vars(made)[_TURN] = turn
     watch_embeddings()
     return made
+
+
+def with_guards(durable: Any, tools: ToolNode) -> ToolNode:
+    """Return a copy of an agent's tools for one call that `run_graph` hands over. Its other nodes are steps."""
+    turn = Turn(None, is_resumed=True)
+    turn.join(durable, stream=False)
+    return _through(turn, tools)
+
+
+def _through(turn: Turn, tools: ToolNode) -> ToolNode:
+    own = copy.copy(tools)
+    own._awrap_tool_call = partial(turn.call_tool, _middleware_of(tools))
+    own.afunc = MethodType(tools.afunc.__func__, own)
+    return own
+
+
+def _middleware_of(tools: ToolNode) -> Any:
+    require_internal(hasattr(tools, "_awrap_tool_call"), "langgraph-prebuilt", "ToolNode._awrap_tool_call")
+    return tools._awrap_tool_call

@@ -23,22 +23,25 @@ from langgraph.types import Command, interrupt
 from pydantic import ValidationError
 
 from osprotocol._foundation.ids import random_uuid
-from osprotocol.agents._hosted import StepSettings, as_step, exposing
+from osprotocol.agents._hosted import StepSettings, agent_step, as_step, exposing
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langchain.events import Events, add_event
 from osprotocol.agents._langchain.graphs import FROM_GRAPH
 from osprotocol.agents._langchain.model import step_name_of
 from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
-from osprotocol.agents._langgraph.keys import Visit
+from osprotocol.agents._langgraph.durable_agents import handover
+from osprotocol.agents._langgraph.keys import Calls, Visit
 from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.servers import server_of
 from osprotocol.agents._langgraph.state import digest_of
+from osprotocol.agents._langgraph.steps import never_repeated
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.threads import Thread
+from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.agents._mcp_sessions import call_on, note_finished_call
-from osprotocol.context import Context, current_context
+from osprotocol.context import Context, current_context, current_step
 from osprotocol.errors import WorkflowDefinitionError
 
 Result: TypeAlias = ToolMessage | Command[Any]
@@ -60,7 +63,8 @@ class ToolStep(WithEffects):
     """One try of a call, and the codec of its step."""
 
     def __init__(self, request: ToolCallRequest, handler: Handler, settings: StepSettings) -> None:
-        self._request, self._handler, self._settings = request, handler, settings
+        self._request, self._handler, self._handover = request, handler, handover.get()
+        self._settings = never_repeated(settings) if self._handover and self._handover.at_most_once else settings
         self._events = Events(request.runtime.config)
         self._sent: list[Any] = []
         self._writes: list[Any] = []
@@ -128,13 +132,12 @@ class ToolStep(WithEffects):
 
     async def _execute(self, enter: Callable[[], None], visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
         self._is_replayed, self._handled = False, None
-        enter()
-        visit.enter()
         if (answers := current_answers.get()) is not None:
             visit.guard.unused = answers.unused
         errors = _Errors() if self._settings.get("retry") else None
         try:
             with (
+                self._keyed(enter, visit),
                 self._events.recording(expose),
                 noting_writes(self._writes),
                 self._noting_messages(),
@@ -156,6 +159,20 @@ class ToolStep(WithEffects):
             self._handled = errors.last, outcome
             raise errors.last
         return outcome
+
+    @contextmanager
+    def _keyed(self, enter: Callable[[], None], visit: Visit) -> Iterator[None]:
+        """Give the step its key. In `run_graph`, the tools and models that it calls count as they do in a node."""
+        if self._handover is None:
+            enter()
+            visit.enter()
+            yield
+            return
+        if key := self._handover.key:
+            agent_step().use_keys(lambda: key)
+        enter()
+        with Calls(visit, {}).keyed(), metering(current_step()):
+            yield
 
     @contextmanager
     def _observed(self, errors: _Errors | None, expose: Callable[[], None]) -> Iterator[ToolCallRequest]:

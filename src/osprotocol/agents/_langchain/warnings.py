@@ -10,17 +10,29 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.embeddings import Embeddings
 from langchain_core.tracers.context import register_configure_hook
 
-from osprotocol.agents._hosted import warn, warn_of_calls
+from osprotocol.agents._hosted import is_hosted, warn, warn_of_calls
 
 _NOT_DURABLE = "LangChain's call of {} is not durable, so each replay repeats it; {}"
 STORED = "osprotocol_stored"
 """In the metadata of a model that only repeats a stored answer."""
 effectless_tools: ContextVar[frozenset[str]] = ContextVar("osprotocol_langchain_effectless", default=frozenset())
 """The names of tools that need no step here, such as those that run an agent whose calls are steps."""
+is_in_run_graph: ContextVar[bool] = ContextVar("osprotocol_langgraph_is_in_run_graph", default=False)
 
 
 class _Watcher(BaseCallbackHandler):
-    run_inline = ignore_chain = True
+    run_inline = True
+
+    @property
+    def ignore_chain(self) -> bool:
+        return not is_hosted() or is_in_run_graph.get()
+
+    def on_chain_start(self, serialized: Any, inputs: Any, **kwargs: Any) -> None:
+        if (kwargs.get("metadata") or {}).get("ls_integration") == "langgraph":  # agents name their own library
+            warn(
+                "the nodes of a graph in ctx.host are not durable, so each replay repeats them; "
+                "write 'await run_graph(ctx, graph, input)' instead, behind ctx.patched() while runs are unfinished"
+            )
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
         if STORED not in (kwargs.get("metadata") or {}):

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace
 from functools import partial, wraps
 from itertools import count
 from typing import Any, TypeAlias
@@ -18,12 +20,14 @@ from langgraph.func import entrypoint
 from langgraph.prebuilt import ToolNode
 from langgraph.pregel import Pregel
 
-from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, setting, warn
+from osprotocol.agents._hosted import StepSettings, as_step, is_hosted, is_replaying, setting, warn
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, intercepting, options_of, using
+from osprotocol.agents._langgraph.durable_agents import AgentTools, DurableAgent, agent_of, tool_node_of
 from osprotocol.agents._langgraph.retries import without_delays
 from osprotocol.agents._langgraph.savers import is_on
+from osprotocol.agents._langgraph.sending import GraphTranscript
 from osprotocol.agents._langgraph.state import message_keys, with_input_ids
 from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, above, as_async, place_of
 from osprotocol.agents._langgraph.store import StepStore
@@ -105,7 +109,33 @@ class Rewriter:
             policies = () if node.timeout else node.retry_policy or graph.retry_policy
             changes |= {"retry_policy": without_delays(policies)} if policies else {}
             invoke = partial(self._step, whole, _with_records(node.bound).ainvoke, keys, policies)
+            invoke = self._in_agent(graph, name, prefix, invoke)
         return node.copy({**changes, "bound": _Async(invoke)})
+
+    def _in_agent(self, graph: Graph, name: str, prefix: str, in_step: Callable[..., Awaitable[Any]]) -> Invoke:
+        """A node to which the options of its agent's `Durable` apply."""
+        agent, tools = agent_of(graph), tool_node_of(graph)
+        if agent is not None and name == "model":
+            return partial(in_step, settings=agent.model)
+        if agent is not None and name == "tools" and tools is not None:
+            with_subagents = partial(self._with_subagents, agent, prefix)
+            return AgentTools(self._run, prefix + name, agent, tools, in_step, with_subagents).invoke
+        return in_step
+
+    def _with_subagents(self, agent: DurableAgent, prefix: str, tool: str) -> AbstractContextManager[None]:
+        if tool not in agent.agents:
+            return nullcontext()
+        loop, inner = asyncio.get_running_loop(), f"{prefix}{tool}."
+        at_most_once = frozenset([f"{inner}tools"] if f"{prefix}tools" in self._run.at_most_once else [])
+        silent = Rewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
+
+        def call(name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
+            makes_own_steps = agent_of(graph) is not None and "tools" in graph.nodes and tool_node_of(graph) is None
+            if makes_own_steps or agent.is_bypassed_by(graph):  # `Durable` stops the latter at its first call
+                return method(graph, *args, **options)
+            return silent._call_graph(loop, inner, name, method, graph, *args, **options)
+
+        return intercepting(call)
 
     def _edge(self, writer: Any, source: str, numbers: Iterator[int], keys: frozenset[str]) -> Any:
         """A writer of a node. That of a conditional edge calls a method of a tuple that has the user's function."""
@@ -124,9 +154,16 @@ class Rewriter:
         return made
 
     async def _step(
-        self, name: str, invoke: Invoke, keys: frozenset[str], policies: Any, state: Any, config: RunnableConfig
+        self,
+        name: str,
+        invoke: Invoke,
+        keys: frozenset[str],
+        policies: Any,
+        state: Any,
+        config: RunnableConfig,
+        settings: StepSettings | None = None,
     ) -> Any:
-        return await NodeStep(self._run, name, invoke, state, config, keys).result(policies)
+        return await NodeStep(self._run, name, invoke, state, config, keys).result(policies, settings or {})
 
     async def _entrypoint(self, bound: Runnable[Any, Any], prefix: str, given: Any, config: RunnableConfig) -> Any:
         """Its own code is replayed, as LangGraph does it after an interrupt."""
@@ -155,7 +192,7 @@ class Rewriter:
     def _call_graph(
         self, loop: Any, prefix: str, name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any
     ) -> Any:
-        """Let a graph that the own code of an entrypoint calls run as its copy."""
+        """Let a graph that an entrypoint's own code or an agent's tool calls run as its copy."""
         if is_hosted() and not any(isinstance(node.bound, _Async) for node in graph.nodes.values()):
             if name == "astream":
                 return method(self.graph(graph, prefix), *args, **options)

@@ -43,6 +43,7 @@ from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.protocol.approval import ApprovalConfig
 
 Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
@@ -74,6 +75,7 @@ class GraphRun:
     """One call of `run_graph` in one pass.
 
     Attributes:
+        rules: the approvers and the timeout of its requests.
         places: by the id of an interrupt, where it was raised.
         progress: by place and name.
         visits: by task and name.
@@ -83,6 +85,7 @@ class GraphRun:
 
     at_most_once: frozenset[str]
     transcript: GraphTranscript
+    rules: ApprovalConfig
     places: dict[str, str] = field(default_factory=dict)
     progress: dict[str, _Progress] = field(default_factory=dict)
     visits: dict[str, Visit] = field(default_factory=dict)
@@ -107,6 +110,13 @@ def as_async(function: Any) -> Callable[..., Awaitable[Any]]:
     """The function of a task. A synchronous one runs in a thread."""
     is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
     return function if is_async else partial(asyncio.to_thread, function)
+
+
+def never_repeated(settings: StepSettings) -> StepSettings:
+    """The options of a step that `run_graph` has in `at_most_once`, which rules out retries."""
+    once = settings | {"at_most_once": True}
+    once.pop("retry", None)
+    return once
 
 
 class NodeStep:
@@ -140,7 +150,7 @@ class NodeStep:
         self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
         self._is_replayed = True
 
-    async def result(self, policies: Sequence[RetryPolicy] | None) -> Any:
+    async def result(self, policies: Sequence[RetryPolicy] | None, settings: StepSettings) -> Any:
         """What the user's code returns, or raises. An edge has no `policies`: it is tried again with its node."""
         number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
         if policies and number > 1:
@@ -159,7 +169,7 @@ class NodeStep:
                 self._place,
                 partial(self._execute, shared, sending),
                 codec=WithEffects(**self._effects),
-                settings=StepSettings(at_most_once=self._name in self._run.at_most_once),
+                settings=never_repeated(settings) if self._name in self._run.at_most_once else settings,
                 raises=(Exception,),
                 shared=shared,
             )
