@@ -315,13 +315,13 @@ async def test_the_tools_that_an_approved_tool_calls_have_keys_of_their_own(desk
     assert len(set(desk.keys)) == 4
 
 
+@pytest.mark.parametrize("policy", [None, ASKS], ids=["allowed", "approved"])
 @replayed
-async def test_the_stream_is_that_of_an_agent_that_does_not_ask(desk):
-    streams = []
-    for policy in (None, ASKS):
-        await approve_all(execution := await desk.flow(desk.clerk(Durable(policy)), stream="events").start())
-        streams.append([part.data async for part in execution.stream()])
-    assert (streams[1], len(streams[0])) == (streams[0], 7)
+async def test_the_stream_has_each_call_with_its_own_result(desk, policy):
+    await approve_all(execution := await desk.flow(desk.clerk(Durable(policy)), stream="events").start())
+    *events, text = [item.data async for item in execution.stream() if item.kind == "part"]
+    shown = [event.get("result", event["tool"]) for event in events]
+    assert (shown, text) == (["look_up", "7 and 8", "refund", "paid", "refund", "paid"], "paid")
 
 
 @replayed

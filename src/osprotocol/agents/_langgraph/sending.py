@@ -68,6 +68,12 @@ class GraphTranscript(Transcript):
         by_call = {message.tool_call_id: message for message in messages if isinstance(message, ToolMessage)}
         self.results = [by_call.get(result.tool_call_id, result) for result in self.results]
 
+    def send_as_read(self, read: list[ToolMessage]) -> None:
+        """Send results as a model gets them. Held back longer, they would answer its next calls with the same ids."""
+        ids = {result.tool_call_id for result in read}
+        self.results = [result for result in self.results if result.tool_call_id not in ids]
+        self.send_results((result.tool_call_id, result.content) for result in read)
+
     def skip_results(self) -> None:
         """Do not send the results."""
         while self.results:
@@ -112,7 +118,7 @@ class Sender(BaseCallbackHandler):
         if self.ignore_llm:
             return
         newest = [*takewhile(lambda one: not isinstance(one, AIMessage), reversed(messages[0]))][::-1]
-        self.transcript.send_results((one.tool_call_id, one.content) for one in newest if isinstance(one, ToolMessage))
+        self.transcript.send_as_read([message for message in newest if isinstance(message, ToolMessage)])
 
     def _keep_usage(self, serialized: dict[str, Any], options: dict[str, Any]) -> None:
         if has_budget() and would_lose_usage(serialized, options):
