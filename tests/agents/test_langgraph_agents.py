@@ -156,6 +156,7 @@ SHAPES = {
     "entrypoint": lambda desk: in_entrypoint(desk.graph(desk.clerk(Durable(ASKS)))),
     "errors as text": lambda desk: desk.graph(desk.clerk(errors_as_text, Durable(ASKS))),
     "agent as a tool": lambda desk: desk.graph(as_tool(desk.clerk(Durable(ASKS)))),
+    "graph in a tool": lambda desk: as_tool(desk.graph(desk.clerk(Durable(ASKS)))),
     "subagent": lambda desk: desk.graph(desk.lead(Durable(), Durable(ASKS))),
 }
 
@@ -363,7 +364,15 @@ def hosted_flow(graph, *, is_patched=False):
     return flow
 
 
-@pytest.mark.parametrize(("shape", "warnings"), [(SHAPES["node"], 1), (lambda desk: desk.clerk(Durable(ASKS)), 0)])
+@pytest.mark.parametrize(
+    ("shape", "warnings"),
+    [
+        (SHAPES["node"], 1),
+        (lambda desk: as_tool(SHAPES["node"](desk)), 1),
+        (lambda desk: desk.lead(Durable(), Durable(ASKS)), 0),
+    ],
+    ids=["graph", "graph in a tool", "agents"],
+)
 @replayed
 async def test_only_a_hand_built_graph_in_ctx_host_warns(desk, shape, warnings):
     await approve_all(execution := await hosted_flow(shape(desk)).start())

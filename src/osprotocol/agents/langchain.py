@@ -11,8 +11,6 @@ from typing import Annotated, Any, NamedTuple
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._runtime.adapters import about
-from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent, handover
-from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.context import Context
 
 require_extra("langchain", "osprotocol.agents.langchain")
@@ -48,7 +46,9 @@ from osprotocol.agents._langchain.guards import Allowed, ToolGuards, allowed, la
 from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
+from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent, handover
 from osprotocol.agents._langgraph.stopping import note_result
+from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for

@@ -9,7 +9,6 @@ from typing import Any
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._runtime.adapters import about, as_first_seen
-from osprotocol.agents._langchain.warnings import is_in_run_graph
 
 require_extra("langgraph", "osprotocol.agents.langgraph")
 
@@ -21,6 +20,7 @@ from langgraph.types import Command, GraphOutput, Interrupt
 from osprotocol._definition.options import approval_config
 from osprotocol._values.identity.copies import Copier
 from osprotocol.agents._langchain.graphs import content_of_input, deltas_of
+from osprotocol.agents._langchain.warnings import is_in_run_graph
 from osprotocol.agents._langgraph.interrupts import answers_to
 from osprotocol.agents._langgraph.nodes import Rewriter
 from osprotocol.agents._langgraph.scratch import Scratch

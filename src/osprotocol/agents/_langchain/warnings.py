@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 from contextvars import ContextVar
 from typing import Any
 
@@ -13,6 +14,7 @@ from langchain_core.tracers.context import register_configure_hook
 from osprotocol.agents._hosted import is_hosted, warn, warn_of_calls
 
 _NOT_DURABLE = "LangChain's call of {} is not durable, so each replay repeats it; {}"
+_NODE_OF_AGENT = re.compile(r"__start__|model|tools|.+\.(before|after)_(agent|model)")
 STORED = "osprotocol_stored"
 """In the metadata of a model that only repeats a stored answer."""
 effectless_tools: ContextVar[frozenset[str]] = ContextVar("osprotocol_langchain_effectless", default=frozenset())
@@ -28,7 +30,7 @@ class _Watcher(BaseCallbackHandler):
         return not is_hosted() or is_in_run_graph.get()
 
     def on_chain_start(self, serialized: Any, inputs: Any, **kwargs: Any) -> None:
-        if (kwargs.get("metadata") or {}).get("ls_integration") == "langgraph":  # agents name their own library
+        if _is_hand_built(kwargs.get("metadata") or {}):
             warn(
                 "the nodes of a graph in ctx.host are not durable, so each replay repeats them; "
                 "write 'await run_graph(ctx, graph, input)' instead, behind ctx.patched() while runs are unfinished"
@@ -47,6 +49,13 @@ class _Watcher(BaseCallbackHandler):
     def on_tool_start(self, serialized: dict[str, Any], input_str: str, **kwargs: Any) -> None:
         if serialized["name"] not in effectless_tools.get():
             _warn(f"the tool {serialized['name']!r}", "use create_agent with Durable, run_graph, or a step")
+
+
+def _is_hand_built(metadata: dict[str, Any]) -> bool:
+    """An agent names its own library. A graph that it calls inherits that name, but has other nodes."""
+    node = metadata.get("langgraph_node")
+    is_foreign_node = node is not None and not _NODE_OF_AGENT.fullmatch(node)
+    return metadata.get("ls_integration") == "langgraph" or is_foreign_node
 
 
 def watch_embeddings(base: type[Any] = Embeddings) -> None:

@@ -152,9 +152,7 @@ class NodeStep:
 
     async def result(self, policies: Sequence[RetryPolicy] | None, settings: StepSettings) -> Any:
         """What the user's code returns, or raises. An edge has no `policies`: it is tried again with its node."""
-        number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
-        if policies and number > 1:
-            await wait_for_try(policies, self._run.errors.pop(self._place, None), number, self._place)
+        await self._wait_for_try(policies)
         parts = parts_of_state(self._state) if policies is not None else {}
         own = own_options(self._config)
         shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
@@ -188,6 +186,15 @@ class NodeStep:
             sending.settle(update, (recorded.name, recorded.position), is_sent=True)
             if recorded.format < SAFE_RECOVERY:
                 transcript.skip_results()
+        return self._update_in(found)
+
+    async def _wait_for_try(self, policies: Sequence[RetryPolicy] | None) -> None:
+        number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
+        if policies and number > 1:
+            await wait_for_try(policies, self._run.errors.pop(self._place, None), number, self._place)
+
+    def _update_in(self, found: dict[str, Any]) -> Any:
+        """Return the update that a step has stored, or raise its jump or its interrupts."""
         if _PARENT in found:
             command = with_state(found[_PARENT], self._state)
             is_for_us = command.graph == self._namespace()
