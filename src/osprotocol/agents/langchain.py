@@ -393,5 +393,5 @@ def _nobody_to_ask(tool: str) -> WorkflowDefinitionError:
         advice = "run the agent with ctx.host, or as a node of a graph that run_graph runs"
     else:
         advice = "give the agent itself to add_node, not a function that calls it"
-    advice += "; name a tool that runs an agent in Durable(agents=[...])"
+    advice += ", and name the tools that run agents in Durable(agents=[...])"
     return WorkflowDefinitionError(tool, f"needs an approval, but nobody can be asked here; {advice}")

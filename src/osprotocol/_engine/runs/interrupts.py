@@ -32,14 +32,14 @@ def check_no_approval_below(transaction: Transaction, run: RunState, command: c.
 
 
 def log_answer(transaction: Transaction, command: c.Command, decision: Decision) -> None:
-    """Log the True or False that an interrupt has got, or warn of a refusal that it has got as text."""
+    """Log the True or False that a vote has given an interrupt, or warn of a refusal that it has got as text."""
     is_recorded = bool(decision.events) and decision.error is None
     if not (isinstance(command, c.Vote | c.Respond) and is_recorded and is_interrupt(decision.reply)):
         return
     if isinstance(command, c.Respond) and is_large(command.answer):
         return
     answer = decode(decision.reply.answer)
-    if isinstance(answer, bool):
+    if isinstance(command, c.Vote):
         level, shown = "info", str(answer)
     elif is_refusal(answer):
         level, shown = "warning", f"the text {answer[:40]!r}, not False; {TEXT_IS_TRUE}"
