@@ -52,10 +52,21 @@ def test_a_late_vote_does_not_count_and_a_retry_asks_again(ending):
         assert "declined" in again.result()
 
 
+def test_the_interrupt_of_a_fork_takes_a_vote():
+    graph = chain(Log, ("pay", lambda _: {"log": ["paid" if interrupt("Pay?") else "declined"]}))
+    with testing.blocking() as client:
+        run = client.start(flow_of(graph))
+        run.approve()
+        run.result()
+        fork = run.fork(after_step=run.steps()[0].key)
+        fork.reject()
+        assert "declined" in fork.result()
+
+
 @workflow
 async def hosts_an_input(ctx):
     async def ask(depth):
-        await (ctx.host(ask(depth - 1), key="ask") if depth else ctx.wait_for_input("Pay?", Any))
+        await (ctx.host(ask(depth - 1), key="interrupt 1") if depth else ctx.wait_for_input("Pay?", Any))
 
     await ask(2)
 
@@ -68,7 +79,7 @@ def test_other_schemas_and_other_hosted_inputs_take_no_vote():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", ["762eaf45", "a2245f52"])
+@pytest.mark.parametrize("release", ["762eaf45", "f22270a5", "a2245f52"])
 async def test_an_interrupt_that_a_release_left_waiting_takes_a_vote(tmp_path, release):
     if not is_in_history(release):
         pytest.skip("git lacks the release")

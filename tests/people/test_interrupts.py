@@ -5,7 +5,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from osprotocol import connect, errors, testing
+from osprotocol._client.engine_access import engine_of
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._text.refusals import is_refusal
+from osprotocol.engine import RequestFilter
 from tests.people.interrupts import beside, pay
 from tests.served import Served
 
@@ -37,6 +40,24 @@ async def test_a_vote_is_the_answer_of_an_input_with_its_reason(waiting, verb, v
         done = await getattr(run, verb)("why")
         assert (done.kind, done.status, done.answer, done.responses[0].reason) == ("input", "answered", value, "why")
         assert await run.result() == f"got {value}"
+
+
+async def test_the_public_fields_are_those_of_a_plain_input(waiting):
+    async with waiting(beside, "input") as run:
+        interrupt, plain = (request.to_wire() for request in run.requests)
+        assert {name for name in interrupt if interrupt[name] != plain[name]} == {"id", "prompt", "digest"}
+        assert interrupt["schema"] == {}
+
+
+async def test_every_way_to_read_a_request_tells_an_interrupt_from_a_plain_input(waiting):
+    async with waiting(beside, "input") as run:
+        engine, requests = engine_of(run), run.requests
+        listed = (await engine.requests(RequestFilter(), 10, None)).items
+        found = [await engine.find_request(request.id) for request in requests]
+        answered = [await request.respond("x" * 100_000) for request in requests]
+        closed = (await engine.requests(RequestFilter(False), 10, None)).items
+        for read in (requests, listed, found, answered, closed):
+            assert [request.prompt for request in read if is_interrupt(request)] == ["Pay?"]
 
 
 async def test_a_repeated_vote_changes_nothing_and_the_log_has_its_value_once(waiting):
@@ -102,5 +123,6 @@ async def test_a_scripted_person_votes_only_with_a_prompt():
 
 def test_refusals_are_recognized_as_people_type_them():
     refusals = ["no", " No. ", "N", "no, too much", "Don’t", "do not pay", "REJECTED", "False", "cancel", "nein"]
+    refusals += ["nope", "don't", "I do not approve", "we cannot pay", "I won't", "this is not ours", "👎"]
     others = ["yes", "Nora", "November", "pay now", "", "pay, and do not tell", False, {"no": 1}]
     assert list(filter(is_refusal, refusals + others)) == refusals

@@ -249,7 +249,7 @@ def test_a_file_of_version_1_goes_on_with_its_runs(tmp_path: Path) -> None:
         store = open_store(path)
         before = store.here.load(1)
         assert before is not None
-        assert before.requests == story.state.requests
+        assert before.requests == tuple(request._replace(is_from_interrupt=None) for request in story.state.requests)
         store.close()
     store = open_store(path)
     group = commit(store, lambda transaction: transaction.apply(1, c.Vote("ann", True)))

@@ -22,7 +22,7 @@ from osprotocol._tracing.contexts import to_headers
 from osprotocol._tracing.provider import caller_context
 from osprotocol._values.annex import annex_of
 from osprotocol._values.json import digest, encode
-from osprotocol._values.notes_field import NOTES, annexed_values, annexes_in, with_notes
+from osprotocol._values.notes_field import NOTES, annexed_values, annexes_in, with_notes, without_named_notes
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,
@@ -284,7 +284,7 @@ class Calls:
         """Put the annex of the one value that a response may have under `ANNEX`."""
         try:
             with as_promised():
-                annexes = annexes_in(body, content)
+                annexes = annexes_in(body, without_named_notes(content))
         except InvalidValueError as error:  # not the fault of anything that the caller gave
             raise EngineError(self.address.url, f"in the response, {error}") from None
         # Earlier servers have the annex of a state or a gate only after the whole body.

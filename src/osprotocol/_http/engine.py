@@ -23,7 +23,7 @@ from osprotocol._http.calls import Calls
 from osprotocol._http.logs import RecentLogs
 from osprotocol._http.parts import parts_of, stream_of
 from osprotocol._http.stream import Stream
-from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load
+from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load, load_request
 from osprotocol._http.watches import Watches
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
@@ -279,7 +279,7 @@ class HttpEngine:
         if isinstance(command, c.Pause | c.Resume | c.Cancel | c.RetryNow):  # answered with the run itself
             return self._updated(answer, None, 0, reply=True)
         detail = await self.calls.get(bodies.run_path(run_id))
-        return self._updated(detail, None, 0, reply=load(Request, answer))
+        return self._updated(detail, None, 0, reply=load_request(answer))
 
     async def steer(self, run_ids: Sequence[str], command: c.Steering) -> AsyncIterator[BulkResult]:
         for at in range(0, len(run_ids), limits.PAGE_SIZE):
@@ -364,12 +364,12 @@ class HttpEngine:
     @_asking
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
         page = await self.calls.get("/requests", bodies.requests_query(filter, limit, cursor))
-        return Page(items=tuple(load(Request, one) for one in page["items"]), next_cursor=page["nextCursor"])
+        return Page(items=tuple(map(load_request, page["items"])), next_cursor=page["nextCursor"])
 
     @_asking
     async def find_request(self, request_id: str) -> Request:
         found = await self.calls.get(bodies.request_path(request_id))
-        request = load(Request, found)
+        request = load_request(found)
         request._annex = found.get(ANNEX, "")
         return request
 

@@ -14,6 +14,7 @@ from osprotocol._values.json import digest, encode
 from osprotocol._values.large import preview_of, text_of, with_loaded_value
 from osprotocol.engine import Update
 from osprotocol.errors import EngineError, OSProtocolError
+from osprotocol.protocol._request_notes import apply_notes
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import Event
 from osprotocol.protocol.request import Request
@@ -72,7 +73,7 @@ class ReceivedUpdate(Update):
     def requests(self) -> list[Request]:
         if self._requests is None:
             with as_promised():
-                self._requests = [load(Request, one) for one in self._detail.get("requests", ())]
+                self._requests = [load_request(request) for request in self._detail.get("requests", ())]
         return self._requests
 
     def events(self) -> Sequence[Event]:
@@ -83,6 +84,11 @@ def _large_result(value_digest: str, size: int, received: bytes) -> str:
     """The record of a large result. It is downloaded later unless `received` is exactly the stored value."""
     text = text_of(value_digest, size, preview_of(received))
     return with_loaded_value(text, received) if digest(received) == value_digest else text
+
+
+def load_request(data: dict[str, Any]) -> Request:
+    """A request from its wire form, with what its notes say."""
+    return apply_notes(load(Request, data), data)
 
 
 def load(kind: type[W], data: dict[str, Any]) -> W:

@@ -345,6 +345,7 @@ class OpenRequest(NamedTuple):
     release: bool = False
     message: str | None = None
     topic: str | None = None
+    is_from_interrupt: bool = False
 
 
 class Withdraw(NamedTuple):

@@ -1,12 +1,12 @@
 """Interrupts: the input requests that approve and reject answer too, with True and False.
 
-They come from a graph's ``interrupt()`` that takes any value or a boolean. A field of their schema says so.
+They come from a graph's ``interrupt()`` that takes any value or a boolean.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final, TypeVar
+from typing import TypeVar
 
 from osprotocol._lifecycle.compat.old_interrupts import is_position_of_interrupt
 from osprotocol._lifecycle.schema import as_shown
@@ -14,34 +14,30 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.json import decode
 from osprotocol.protocol.request import Request
 
-INTERRUPT: Final = "x-interrupt"
 AnyRequest = TypeVar("AnyRequest", bound=Request | RequestState)
-
-
-def of_interrupt(schema: dict[str, Any]) -> dict[str, Any]:
-    """Return the schema to store for an ``interrupt()``. If it asks for another type, it is a plain input."""
-    takes_booleans = not as_shown(schema) or schema.get("type") == "boolean"
-    return {**schema, INTERRUPT: True} if takes_booleans else schema
-
-
-def shown_schema(request: RequestState) -> Any:
-    """Return the schema of a request as clients get it, whichever release has stored it."""
-    schema = as_shown(decode(request.schema))
-    was_for_interrupt = request.kind == "input" and is_position_of_interrupt(request.position)
-    return of_interrupt(schema) if was_for_interrupt else schema
 
 
 def is_interrupt(request: Request | RequestState) -> bool:
     """Return whether a request is an input that takes approve and reject."""
     if request.kind != "input":
         return False
-    schema = shown_schema(request) if isinstance(request, RequestState) else request.schema_
-    return isinstance(schema, dict) and schema.get(INTERRUPT) is True
+    if not isinstance(request, RequestState):
+        return request._is_interrupt
+    if not _is_from_interrupt(request):
+        return False
+    schema = as_shown(decode(request.schema))
+    return not schema or schema.get("type") == "boolean"
+
+
+def _is_from_interrupt(request: RequestState) -> bool:
+    if request.is_from_interrupt is None:
+        return is_position_of_interrupt(request.position)
+    return request.is_from_interrupt
 
 
 def is_untyped_interrupt(request: Request) -> bool:
     """Return whether a request is an interrupt that also takes text, or any other value."""
-    return is_interrupt(request) and "type" not in (request.schema_ or {})
+    return is_interrupt(request) and not request.schema_
 
 
 def counts_as(request: Request | RequestState, kinds: tuple[str, ...]) -> bool:

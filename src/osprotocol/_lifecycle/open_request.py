@@ -71,6 +71,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
         channels=encode(list(command.channels)),
         rules=text_of(rules),
         at_sign="either" if state.is_from_first_release else "group",
+        is_from_interrupt=command.is_from_interrupt,
     )
     transition.put(request)
     data = request_event_data(request)

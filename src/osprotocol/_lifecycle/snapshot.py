@@ -8,10 +8,11 @@ from typing import Any, cast
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.eligibility import required_approvals_of
-from osprotocol._lifecycle.interrupts import shown_schema
+from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.retries import retry_of
 from osprotocol._lifecycle.rules import parse_rules
+from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
@@ -214,7 +215,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         original=decode(state.payload) if is_edited else None,
         digest=state.digest,
         revision=state.revision,
-        schema=None if state.schema is None else shown_schema(state),
+        schema=None if state.schema is None else as_shown(decode(state.schema)),
         approvers=tuple(decode(state.approvers)),
         not_by=rules.not_by,
         four_eyes=rules.four_eyes,
@@ -235,6 +236,11 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         message=state.message,
         gate=state.position is None and state.kind != "attention" and not is_for_budget(state),
     )
+    return _with_private_facts(request, state)
+
+
+def _with_private_facts(request: Request, state: RequestState) -> Request:
+    """Give a new request what its fields do not say."""
     if state.kind == "approval" and state.schema is not None:
         request._editable_annex = annex_of(payload_of(state))
     for text in (state.payload, state.answer):
@@ -242,4 +248,4 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
             request = request._with_annex_of(text)
     if request.gate:
         request._annex = annex_of(state.answer or state.payload)
-    return request
+    return request._as_interrupt() if is_interrupt(state) else request

@@ -22,6 +22,8 @@ class RequestState(NamedTuple):
 
     `at_sign` says what an approver such as ``@ann`` is: a ``group``; a ``person``, in requests of the first release,
     which had no groups; or ``either``, in later requests of its runs, whose code may or may not have been updated.
+
+    `is_from_interrupt` says whether a graph's ``interrupt()`` asks. It is None if a release up to 0.4.0 wrote the row.
     """
 
     key: int
@@ -50,6 +52,7 @@ class RequestState(NamedTuple):
     channels: str = "[]"
     rules: str = "{}"
     at_sign: str = "group"
+    is_from_interrupt: bool | None = False
 
     @property
     def is_open(self) -> bool:

@@ -6,10 +6,11 @@ import re
 
 _REFUSAL = re.compile(
     r"""\W*(?:\w+\W+)?  # as in "please don't" and "absolutely not"
-    (?: n | no+ | nope | nah | nay | not | never | none | negative | false | don\W?t | stop | halt | abort | skip | veto
-      | reject(?:ed)? | deny | denied | declined? | refused? | disapproved? | cancel(?:l?ed)?
+    (?: n | no+ | nope | nah | nay | not | never | none | negative | false | stop | halt | abort | skip | veto
+      | reject(?:ed)? | deny | denied | declined? | refused? | disapproved? | cancel(?:l?ed)? | disagree
+      | (?:do|ca|wo|should|must)n\W?t | (?:do|can|will|should|must|is|am)\s*not | unapproved | disallow(?:ed)?
       | nein | non | n[aã]o | nee | nej | nei | nie | ne | нет | ні | いいえ | 不\w* | 否 | 아니\w*
-    )\b""",
+    )\b | \s*[👎❌🚫]""",
     re.IGNORECASE | re.VERBOSE,
 )
 _READ_CHARACTERS = 100

@@ -77,6 +77,13 @@ def without_notes(body: bytes) -> bytes:
     return (text[:start] + text[spans[-1].stop :]).encode()
 
 
+def without_named_notes(fields: Mapping[str, Any]) -> Mapping[str, Any]:
+    """A parsed response with only the notes of its values. An entry under a name, not a pointer, is no annex."""
+    if not fields.get(NOTES):
+        return fields
+    return {**fields, NOTES: {key: entry for key, entry in fields[NOTES].items() if key.startswith("/")}}
+
+
 def annexes_in(body: bytes, fields: Mapping[str, Any]) -> dict[str, str]:
     """By pointer, the annexes of a body's values: from its `notes`, or from its whitespace if it has none.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Protocol
 
 from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
@@ -143,6 +143,13 @@ class Request(Wire):
     """Of the answer to a gate, or of its payload."""
     _editable_annex: str = PrivateAttr(default="")
     """Of a payload that approvers may change, for its form."""
+    _is_interrupt: ClassVar[bool] = False
+    """Whether it is an input that takes approve and reject. Copies keep this; JSON and `==` ignore it."""
+
+    def _as_interrupt(self) -> Request:
+        """Make a new request an interrupt, and return it."""
+        vars(self)["_is_interrupt"] = True
+        return self
 
     @property
     def _redaction_schema(self) -> dict[str, Any] | None:

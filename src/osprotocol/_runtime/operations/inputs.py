@@ -9,7 +9,6 @@ from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY, STABLE_REPLAY
-from osprotocol._lifecycle.interrupts import of_interrupt
 from osprotocol._lifecycle.request_checks import (
     check_config,
     check_prompt,
@@ -132,8 +131,7 @@ class _InterruptCall(_InputCall):
     """The input for an ``interrupt()``. Its digests are those of a plain input, as in earlier releases."""
 
     def command(self, key: int) -> c.OpenRequest:
-        request = super().command(key)
-        return request._replace(schema=encode(of_interrupt(decode(request.schema))))
+        return super().command(key)._replace(is_from_interrupt=True)
 
 
 class _MessageCursors:

@@ -232,6 +232,7 @@ CREATE TABLE requests (
   channels TEXT NOT NULL DEFAULT '[]',
   rules TEXT NOT NULL DEFAULT '{}',
   at_sign TEXT NOT NULL DEFAULT 'group' CHECK (at_sign = 'group' OR at_sign = 'person' OR at_sign = 'either'),
+  is_from_interrupt INTEGER,
   CHECK ((status = 'open') = (closed_at IS NULL)),
   CHECK ((kind = 'message') = (topic IS NOT NULL))
 ) STRICT;

@@ -134,7 +134,7 @@ def describe(app: FastAPI, routers: Iterable[APIRouter]) -> dict[str, Any]:
     schemas = document.setdefault("components", {}).setdefault("schemas", {})
     for unused in ("HTTPValidationError", "ValidationError"):
         schemas.pop(unused, None)
-    # Only the response for a single gate has it, so the public model does not.
+    # Only an interrupt and the response for a single gate have it, so the public model does not.
     schemas["Request"]["properties"][NOTES] = schemas["RunDetail"]["properties"][NOTES]
     _, generated = models_json_schema(
         [(model, "validation") for model in sorted(models, key=lambda one: one.__name__)],

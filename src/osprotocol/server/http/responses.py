@@ -32,6 +32,7 @@ from osprotocol.errors import (
     StoreError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._request_notes import json_with_notes
 from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.large import preview
 from osprotocol.server.auth.authenticator import acting_as
@@ -59,13 +60,13 @@ _log = logging.getLogger("osprotocol.server")
 
 def reply(content: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
     """Return a model or raw JSON as a response. `location` is the path of the created resource."""
-    body = content if isinstance(content, bytes) else json_of(content)
+    body = content if isinstance(content, bytes) else json_with_notes(content)
     return Response(body, status, None if location is None else {"Location": url(API + location)}, JSON)
 
 
 def reply_items(items: Iterable[BaseModel], next_cursor: str | None = None) -> Response:
     """Return models as a page, with the cursor of the next page."""
-    listed = b",".join(json_of(item) for item in items)
+    listed = b",".join(json_with_notes(item) for item in items)
     return reply(b'{"items":[%b],"nextCursor":%b}' % (listed, to_json(next_cursor)))
 
 
@@ -78,7 +79,7 @@ def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str 
         # Each item is a chunk of its own, which `old_clients` relies on.
         for number, item in enumerate(items):
             yield b"," if number else b'{"items":['
-            yield json_of(await engine.whole(item))
+            yield json_with_notes(await engine.whole(item))
         yield b'],"nextCursor":%b}' % to_json(next_cursor)
 
     return StreamingResponse(chunks(), media_type=JSON)
@@ -89,7 +90,7 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
 
     For a result over WHOLE_BYTES, only the preview is sent.
     """
-    run, requests = update.read(), b",".join([json_of(request) for request in update.requests()])
+    run, requests = update.read(), b",".join([json_with_notes(request) for request in update.requests()])
     result, large = b"null" if update.result is None else update.result.encode(), b"null"
     preview_value, reference = preview(update.result) if has_large_value(update.result) else (None, None)
     if reference is not None:
