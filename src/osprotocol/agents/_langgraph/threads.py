@@ -111,7 +111,7 @@ class Thread(BaseCheckpointSaver[Any]):
         self._bases: list[CheckpointLog] = []
         self._journaled: dict[str, list[str]] = {}
         self._log = CheckpointLog(saver.serde)
-        self._local, self._applied = InMemorySaver(serde=saver.serde), 0
+        self._local, self._applied = OwnSaver(serde=saver.serde), 0
 
     # ------------------------------------------------------------ the checkpointer
 
@@ -242,6 +242,11 @@ class Thread(BaseCheckpointSaver[Any]):
         """The config of the call's newest checkpoint; None if it has written nothing."""
         place = {"thread_id": self._configurable.get("thread_id"), "checkpoint_ns": self._namespace}
         return {"configurable": place} if self._log.entries else None
+
+    @property
+    def in_memory(self) -> OwnSaver:
+        """The checkpoints as of the last read. Reading them makes no step."""
+        return self._local
 
     def resuming(self, given: Any) -> Any:
         """The input of the call. If it answers interrupts by their ids, it has those that the thread knows."""
