@@ -15,6 +15,7 @@ from langchain_core.tools import tool
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.func import entrypoint
 from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.prebuilt import ToolRuntime
 from langgraph.types import interrupt
 
 from osprotocol import ApprovalConfig, current_step, testing, workflow
@@ -204,6 +205,79 @@ async def test_an_approved_tool_can_interrupt(desk, shape):
     execution = await flow_of(SHAPES[shape](desk)).start()
     assert await approve_all(execution) == ["Allow refund?", "Sure?"] * 2
     assert (desk.effects, len(set(desk.keys))) == (ONCE, 2)
+
+
+@replayed
+async def test_middleware_after_durable_runs_once_for_each_call(desk):
+    @wrap_tool_call
+    async def audit(request, handler):
+        desk.effects.append("audit")
+        return await handler(request)
+
+    await approve_all(await desk.flow(desk.clerk(Durable(ASKS), audit)).start())
+    assert desk.effects.count("audit") == 3
+
+
+@replayed
+async def test_what_a_tool_changes_in_the_state_in_place_survives_a_replay(desk):
+    async def look_up(runtime: ToolRuntime) -> None:
+        """Look up the orders."""
+        runtime.state["messages"][0].additional_kwargs["orders"] = [7, 8]
+
+    async def refund(order: int, runtime: ToolRuntime) -> str:
+        """Pay back."""
+        return str(runtime.state["messages"][0].additional_kwargs)
+
+    desk.look_up, desk.refund = look_up, refund
+    await approve_all(execution := await desk.flow(desk.clerk(Durable(ASKS))).start())
+    assert await execution.result == "{'orders': [7, 8]}"
+
+
+@replayed
+async def test_the_error_of_one_call_waits_for_the_call_beside_it(desk):
+    has_begun, has_failed, pay = asyncio.Event(), asyncio.Event(), desk.refund
+
+    async def look_up() -> None:
+        """Look up the orders."""
+        desk.effects.append("look up")
+        has_begun.set()
+        await has_failed.wait()
+        for _ in range(200):  # in which the error would cancel it
+            await asyncio.to_thread(int)
+
+    async def refund(order: int) -> str:
+        """Pay back."""
+        await has_begun.wait()
+        has_failed.set()
+        return await pay(order)
+
+    both = calls(("a", "look_up", {}), ("b", "refund", {"order": 7}))
+    desk.model = Scripted(script=lambda turn, _: AIMessage("done") if turn else both)
+    desk.look_up, desk.refund, desk.failures = look_up, refund, 1
+    await (execution := await desk.flow(desk.clerk()).start()).wait()
+    await (await execution.retry()).result
+    assert desk.effects == ["ticket", "look up", "refund 7", "mail"]
+
+
+@pytest.mark.parametrize("wrap", [lambda agent: agent, in_subgraph], ids=["node", "subgraph"])
+@replayed
+async def test_the_thread_of_a_cancelled_turn_has_the_calls_of_its_agent(desk, wrap):
+    graph = desk.graph(wrap(desk.clerk(Durable(ASKS))), checkpointer=InMemorySaver())
+    execution = await flow_of(graph).start()
+    await (await question_of(execution)).approve(by="ann")
+    await question_of(execution)
+    await execution.cancel()
+    await execution.wait()
+    messages = graph.get_state({"configurable": {"thread_id": "1"}}).values["messages"]
+    assert [message.text for message in messages] == [
+        "Go.",
+        "",
+        "7 and 8",
+        "",
+        "paid",
+        "",
+        "interrupted, outcome unknown",
+    ]
 
 
 @replayed

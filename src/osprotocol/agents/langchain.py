@@ -392,6 +392,6 @@ def _nobody_to_ask(tool: str) -> WorkflowDefinitionError:
     if node_tools.get(None) is None:
         advice = "run the agent with ctx.host, or as a node of a graph that run_graph runs"
     else:
-        advice = "give the agent itself to add_node, not a function that calls it"
+        advice = "give the agent itself to add_node, without a function or wrapper around it"
     advice += ", and name the tools that run agents in Durable(agents=[...])"
     return WorkflowDefinitionError(tool, f"needs an approval, but nobody can be asked here; {advice}")

@@ -108,7 +108,8 @@ class Rewriter:
             # The timeout of a try would include a delay that is waited out in it.
             policies = () if node.timeout else node.retry_policy or graph.retry_policy
             changes |= {"retry_policy": without_delays(policies)} if policies else {}
-            invoke = partial(self._step, whole, _with_records(node.bound).ainvoke, keys, policies)
+            tools = node.bound if isinstance(node.bound, ToolNode) else None
+            invoke = partial(self._step, whole, _with_records(node.bound).ainvoke, keys, policies, tools=tools)
             invoke = self._in_agent(graph, name, prefix, invoke)
         return node.copy({**changes, "bound": _Async(invoke)})
 
@@ -162,8 +163,9 @@ class Rewriter:
         state: Any,
         config: RunnableConfig,
         settings: StepSettings | None = None,
+        tools: ToolNode | None = None,
     ) -> Any:
-        return await NodeStep(self._run, name, invoke, state, config, keys).result(policies, settings or {})
+        return await NodeStep(self._run, name, invoke, state, config, keys).result(policies, settings or {}, tools)
 
     async def _entrypoint(self, bound: Runnable[Any, Any], prefix: str, given: Any, config: RunnableConfig) -> Any:
         """Its own code is replayed, as LangGraph does it after an interrupt."""

@@ -17,6 +17,7 @@ from typing import Any, TypeAlias
 from langchain_core.runnables import RunnableConfig
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
+from langgraph.prebuilt import ToolNode
 from langgraph.runtime import get_runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
@@ -38,7 +39,7 @@ from osprotocol.agents._langgraph.state import (
 )
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
-from osprotocol.agents._langgraph.tools import NodeTools, node_tools
+from osprotocol.agents._langgraph.tools import NodeTools, node_tools, state_for_tools
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.context import current_step
@@ -81,6 +82,7 @@ class GraphRun:
         visits: by task and name.
         errors: the newest one at each place.
         repeated: by task and name, the position of the step whose parts the next execution sends again.
+        tool_nodes: by subgraph and name; see `NodeTools`.
     """
 
     at_most_once: frozenset[str]
@@ -91,6 +93,7 @@ class GraphRun:
     visits: dict[str, Visit] = field(default_factory=dict)
     errors: dict[str, Exception] = field(default_factory=dict)
     repeated: dict[str, str] = field(default_factory=dict)
+    tool_nodes: dict[str, set[asyncio.Future[None]]] = field(default_factory=dict)
 
 
 def place_of(config: RunnableConfig) -> str:
@@ -150,12 +153,22 @@ class NodeStep:
         self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
         self._is_replayed = True
 
-    async def result(self, policies: Sequence[RetryPolicy] | None, settings: StepSettings) -> Any:
-        """What the user's code returns, or raises. An edge has no `policies`: it is tried again with its node."""
+    async def result(
+        self, policies: Sequence[RetryPolicy] | None, settings: StepSettings, tools: ToolNode | None
+    ) -> Any:
+        """What the user's code returns, or raises.
+
+        Args:
+            policies: None for an edge, which is tried again with its node.
+            settings: of the step.
+            tools: the node, if it is a `ToolNode`.
+        """
         await self._wait_for_try(policies)
         parts = parts_of_state(self._state) if policies is not None else {}
         own = own_options(self._config)
         shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
+        if tools is not None:
+            shared |= _named("state", parts_of_state(state_for_tools(tools, self._state, self._config)))
         self._visit.prepare(self._name, self._place, has_tools=True)
         transcript = self._run.transcript
         sending = Sender(transcript, parts, is_step=True) if transcript.stream else None
@@ -231,6 +244,7 @@ class NodeStep:
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
         changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=graphs)
+        beside = self._run.tool_nodes.setdefault(f"{above.get()} {self._name}", set())
         if sending is not None:
             step = agent_step()
             self._run.repeated[self._task] = step.position
@@ -244,7 +258,9 @@ class NodeStep:
                 self._calls.keyed(),
                 using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
                 (answers := Answers(own, self._progress.callers)).matching() as config,
-                setting(node_tools, NodeTools(self._name, self._calls, answers, shared, self._send, self._effects)),
+                setting(
+                    node_tools, NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, beside)
+                ),
             ):
                 self._visit.guard.unused = answers.unused
                 result = await with_all_tools(self._invoke(self._state, config))

@@ -28,13 +28,22 @@ from osprotocol.agents._mcp_sessions import call_on
 
 # Its public hook, awrap_tool_call, would displace a sync guard and turn unhandled errors into results.
 require_internal(hasattr(ToolNode, "_arun_one"), "langgraph-prebuilt", "ToolNode._arun_one")
+require_internal(hasattr(ToolNode, "_extract_state"), "langgraph-prebuilt", "ToolNode._extract_state")
 _VALUES = GraphValues()
 node_tools: ContextVar[NodeTools] = ContextVar("osprotocol_langgraph_tools")
 
 
+def state_for_tools(node: ToolNode, given: Any, config: Any) -> Any:
+    """The state that tools get. An agent sends its `ToolNode` only the calls, and that reads the state itself."""
+    return node._extract_state(given, config) if isinstance(given, list) else given
+
+
 @dataclass
 class NodeTools:
-    """The calls in one execution of a node, with the live objects (`roots`) and the `effects` of its step."""
+    """The calls in one execution of a node, with the live objects (`roots`) and the `effects` of its step.
+
+    `running` has the ends of the executions of that node side by side. An agent makes one for each call.
+    """
 
     name: str
     calls: Calls
@@ -42,6 +51,7 @@ class NodeTools:
     roots: dict[str, Any]
     send: Callable[[Any], None]
     effects: dict[str, list[Any]]
+    running: set[asyncio.Future[None]]
     _skipped: list[ModelCall] = field(default_factory=list)
 
     @cached_property
@@ -51,6 +61,19 @@ class NodeTools:
 
     async def invoke(self, node: Any, state: Any, config: Any) -> Any:
         """Run a `ToolNode`. An interrupt or an error waits for the other calls, which it would leave behind."""
+        self.running.add(ended := asyncio.get_running_loop().create_future())
+        try:
+            try:
+                return await self._invoke(node, state, config)
+            finally:
+                self.running.remove(ended)
+                ended.set_result(None)
+        except Exception:
+            if self.running:
+                await asyncio.wait(self.running)
+            raise
+
+    async def _invoke(self, node: Any, state: Any, config: Any) -> Any:
         own, places, tasks = copy.copy(node), count(), set[Any]()
 
         def begin(asked: Any, *args: Any) -> Awaitable[Any]:  # for all calls, before the first one runs
