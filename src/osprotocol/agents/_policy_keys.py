@@ -10,7 +10,7 @@ from typing import NamedTuple
 _MCP_SERVER = re.compile(r"mcp__((?!__)[^*])+")
 """Claude's name for all tools of a server."""
 _FOREIGN_SYNTAX = re.compile(r"[()|,?\[\]{}^$\\]|(^|_)\.[*+]|^\s|\s$|\s.*\*")
-_REGEX_PART = re.compile(r"\.[*+]|(?<=_)\([^)]*\)")
+_REGEX_PART = re.compile(r"\.[*+]|\?|(?<=_)[(\[{][^)\]}]*[)\]}]")
 _ARGUMENTS = re.compile(r"(?<=[\w*])\s*\([^)]*\)?")
 _SEPARATORS = re.compile(r"[()|,^$]")
 _FIRST_WORD = re.compile(r"^[^\s:\[{]*")
@@ -32,7 +32,7 @@ class Key(NamedTuple):
     @property
     def is_name(self) -> bool:
         """Whether it can only be the name of one tool."""
-        return "*" not in self.pattern and not self.has_foreign_syntax
+        return "*" not in self.pattern and not self.mentioned
 
     def matches(self, tool: str) -> bool:
         """Whether it covers all calls of a tool."""
@@ -50,7 +50,8 @@ def read_key(key: object) -> Key:
         return Key("")
     if not _FOREIGN_SYNTAX.search(key):
         tool = key.partition(":")[0]  # in "Bash:rm*"; in "*:delete", it is a namespace
-        return Key(_pattern_of(key), () if "*" in tool else (tool,))
+        guess = key.replace(".*", "*") if "*" in tool else tool  # "Notebook.*" may be a regular expression
+        return Key(_pattern_of(key), () if guess == key else (guess,))
     without_arguments = _ARGUMENTS.sub(",", _REGEX_PART.sub("*", key))
     tools = [tool.strip() for tool in _SEPARATORS.split(without_arguments)]
     first_words = [word for tool in tools for word in _FIRST_WORD.findall(tool) if word != "*"]  # in "Bash rm *"
