@@ -1,6 +1,7 @@
 """An agent with `Durable` as a node of `run_graph`, and a hand-built graph in `ctx.host`."""
 
 import asyncio
+import pickle
 import subprocess
 import sys
 from functools import wraps
@@ -20,6 +21,7 @@ from langgraph.types import interrupt
 
 from osprotocol import ApprovalConfig, current_step, testing, workflow
 from osprotocol.agents import Allow, Ask
+from osprotocol.agents._langgraph.durable_agents import agent_of
 from osprotocol.agents.langchain import Durable
 from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import RunFailedError
@@ -67,7 +69,7 @@ class Desk:
     def lead(self, durable, *middleware):
         clerk = {"name": "clerk", "description": "Refunds.", "runnable": self.clerk(*middleware)}
         model = in_turns(("task", {"description": "Refund.", "subagent_type": "clerk"}))
-        return create_deep_agent(model, subagents=[clerk], middleware=[durable])
+        return create_deep_agent(model, [self.refund], subagents=[clerk], middleware=[durable])
 
     def graph(self, clerk, **options):
         ticket, mail = [(name, lambda _, name=name: self.effects.append(name)) for name in ("ticket", "mail")]
@@ -108,12 +110,9 @@ def replayed(test):
 
 async def approve_all(execution):
     prompts = []
-
-    async def approve(request):
+    while request := await question_of(execution):
         prompts.append(request.prompt)
         await request.approve(by="ann")
-
-    await execution.attend(approve)
     return prompts
 
 
@@ -280,6 +279,58 @@ async def test_the_thread_of_a_cancelled_turn_has_the_calls_of_its_agent(desk, w
     ]
 
 
+@pytest.mark.parametrize(
+    "options", [{"policy": lambda *_: Allow()}, {"tools": {"*": {"retry": 1}}}, {"agents": ["refund"]}]
+)
+@replayed
+async def test_nothing_of_a_call_that_asks_nobody_is_replayed(desk, options):
+    @wrap_tool_call
+    async def audit(request, handler):
+        desk.effects.append("audit")
+        return await handler(request)
+
+    await approve_all(await desk.flow(desk.clerk(audit, Durable(**options)), interrupt_before=["mail"]).start())
+    assert sorted(desk.effects) == sorted(ONCE + ["audit"] * 3)
+
+
+@replayed
+async def test_a_policy_function_that_asks_only_once_is_obeyed(desk):
+    rules = iter([Ask(message="Begin?")])
+    execution = await desk.flow(desk.clerk(errors_as_text, Durable(lambda *_: next(rules, Allow())))).start()
+    assert (await approve_all(execution), desk.effects) == (["Begin?"], ONCE)
+
+
+@replayed
+async def test_an_approved_tool_can_call_a_graph(desk):
+    async def refund(order: int) -> str:
+        """Pay back."""
+        return (await create_agent(in_turns()).ainvoke(GO))["messages"][-1].text
+
+    desk.refund = refund
+    await approve_all(execution := await desk.flow(desk.clerk(Durable(ASKS))).start())
+    assert await execution.result == "Go."
+
+
+@replayed
+async def test_a_fork_pays_with_other_keys(desk):
+    await approve_all(execution := await desk.flow(desk.clerk(Durable(ASKS))).start())
+    await approve_all(await execution.fork(after_step="ticket"))
+    assert len(set(desk.keys)) == 4
+
+
+def test_durable_can_be_pickled():
+    assert agent_of(create_agent(in_turns(), middleware=[pickle.loads(pickle.dumps(Durable(ASKS)))])).policy == ASKS
+
+
+@replayed
+async def test_a_cancelled_turn_is_saved_although_its_agent_keeps_no_checkpoints(desk):
+    graph = desk.graph(desk.clerk(Durable(ASKS)).copy({"checkpointer": False}), checkpointer=InMemorySaver())
+    await question_of(execution := await flow_of(graph).start())
+    await execution.cancel()
+    await execution.wait()
+    assert graph.get_state({"configurable": {"thread_id": "1"}}).values["messages"][0].text == "Go."
+
+
 @replayed
 async def test_it_works_beside_the_approvals_of_langchain(desk):
     execution = await desk.flow(desk.clerk(HumanInTheLoopMiddleware({"look_up": True}), Durable(ASKS))).start()
@@ -359,7 +410,15 @@ async def test_the_model_has_the_options_of_durable(desk):
     assert await (await desk.flow(desk.clerk(Durable(model={"retry": 1}))).start()).result == "done"
 
 
-async def test_at_most_once_of_the_graph_covers_an_approved_call():
+@pytest.mark.parametrize(
+    ("durable", "options"),
+    [
+        (Durable(ASKS), {"at_most_once": ["clerk.tools"]}),
+        (Durable(tools={"refund": {"at_most_once": True}}), {"interrupt_before": ["clerk"]}),
+    ],
+    ids=["of the graph", "of Durable"],
+)
+async def test_with_at_most_once_a_person_says_what_a_call_gave_after_a_crash(durable, options):
     desk, has_begun = Desk(), asyncio.Event()
 
     async def refund(order: int) -> None:
@@ -367,14 +426,16 @@ async def test_at_most_once_of_the_graph_covers_an_approved_call():
         has_begun.set()
         await asyncio.Event().wait()
 
-    desk.refund = refund
+    desk.refund, desk.model = refund, in_turns(("refund", {"order": 7}))
     async with testing.connect(always_park=True) as client:
-        execution = await desk.flow(desk.clerk(Durable(ASKS)), at_most_once=["clerk.tools"]).start()
+        execution = await desk.flow(desk.clerk(durable), **options).start()
         await (await question_of(execution)).approve(by="ann")
         await has_begun.wait()
         await client.crash()
         async with testing.connect(beside=client) as second:
-            assert (await question_of(await second.get(execution.id))).kind == "attention"
+            request = await question_of(execution := await second.get(execution.id))
+            await request.respond({"action": "skip", "value": "paid"})
+            assert await execution.result == "paid"
 
 
 @replayed
@@ -401,7 +462,7 @@ async def test_the_stream_has_each_call_with_its_own_result(desk, policy):
 
 @replayed
 async def test_a_subagent_without_durable_runs_once(desk):
-    await approve_all(await desk.flow(desk.lead(Durable()), interrupt_before=["mail"]).start())
+    await approve_all(await desk.flow(desk.lead(Durable(lambda *_: Allow())), interrupt_before=["mail"]).start())
     assert desk.effects == ONCE
 
 

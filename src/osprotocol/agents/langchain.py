@@ -46,7 +46,8 @@ from osprotocol.agents._langchain.guards import Allowed, ToolGuards, allowed, la
 from osprotocol.agents._langchain.model import content_of, durable_model, refuse_sync, step_name_of, with_steps
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
-from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent, handover
+from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent
+from osprotocol.agents._langgraph.handover import hand_over, handover, without_durable
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents._streaming import Stream
@@ -126,6 +127,16 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self._tool_settings = tools or {}
         self._agents = frozenset(agents)
         self._streams = stream
+        self._announce()
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {name: value for name, value in vars(self).items() if name != "state_schema"}  # which has no module
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        self.__dict__.update(state)
+        self._announce()
+
+    def _announce(self) -> None:
         guard = partial(with_guards, self)
         agent = DurableAgent(self._rules, self._model_settings, self._tool_settings, self._agents, guard)
         self.state_schema: Any = _with_channel(self.state_schema, agent)
@@ -322,6 +333,8 @@ async def _decision(policy: Policy, tried: _Try) -> tuple[Outcome | Result, Any]
             return problem, arguments
     outcome = await decide(verdict, call["id"], schema)
     if outcome is None:
+        assert isinstance(verdict.rule, Ask)
+        hand_over(verdict.rule)
         raise _nobody_to_ask(name)
     return outcome, arguments
 
@@ -373,8 +386,7 @@ class _Guard(BaseCallbackHandler):
 
     def _check(self, name: str) -> None:
         if workflow_context() is not None:
-            advice = "add Durable to the middleware of each subagent, also of 'general-purpose'"
-            raise WorkflowDefinitionError(name, f"was called by an agent without Durable; {advice}")
+            raise without_durable(name)
 
 
 _guard: ContextVar[_Guard | None] = ContextVar("osprotocol_langchain_guard", default=None)

@@ -30,7 +30,7 @@ from osprotocol.agents._langchain.graphs import FROM_GRAPH
 from osprotocol.agents._langchain.model import step_name_of
 from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
-from osprotocol.agents._langgraph.durable_agents import handover
+from osprotocol.agents._langgraph.handover import handover
 from osprotocol.agents._langgraph.keys import Calls, Visit
 from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.servers import server_of
@@ -168,8 +168,8 @@ class ToolStep(WithEffects):
             visit.enter()
             yield
             return
-        if key := self._handover.key:
-            agent_step().use_keys(lambda: key)
+        key = self._handover.key
+        agent_step().use_keys(lambda: key)
         enter()
         with Calls(visit, {}).keyed(), metering(current_step()):
             yield
@@ -197,8 +197,7 @@ class ToolStep(WithEffects):
 
         runtimes = {key: one.override(stream_writer=write) for key, one in before.items() if isinstance(one, Runtime)}
         require_internal(runtimes, "langgraph", "the Runtime in the config of a task")
-        saver = before.get(CONFIG_KEY_CHECKPOINTER)
-        saver = saver.saver if isinstance(saver, Thread) else None if isinstance(saver, Scratch) else saver
+        saver = self._saver_for_graphs(before.get(CONFIG_KEY_CHECKPOINTER))
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
         request.runtime.emit_output_delta = emit
         runtime.config["configurable"] = {**before, **runtimes, SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
@@ -208,6 +207,12 @@ class ToolStep(WithEffects):
         finally:
             _errors.reset(token)
             runtime.config["configurable"] = before
+
+    def _saver_for_graphs(self, saver: Any) -> Any:
+        """The checkpointer of the graphs that the tool calls."""
+        if isinstance(saver, Scratch):
+            return None if self._handover is None else Scratch()  # they inherit a `durability` that needs one
+        return saver.saver if isinstance(saver, Thread) else saver
 
     @contextmanager
     def _noting_messages(self) -> Iterator[None]:

@@ -20,6 +20,7 @@ CALL, SEND = "__pregel_call", "__pregel_send"
 SCRATCHPAD = "__pregel_scratchpad"
 _METADATA = "langgraph_step", "langgraph_node", "langgraph_path", "langgraph_checkpoint_ns"
 _around: ContextVar[Callable[..., Any] | None] = ContextVar("osprotocol_langgraph_around", default=None)
+_notice: ContextVar[Callable[[Pregel], None] | None] = ContextVar("osprotocol_langgraph_notice", default=None)
 
 
 def options_of(config: RunnableConfig) -> dict[str, Any]:
@@ -52,15 +53,27 @@ def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableC
 
 def intercepting(around: Callable[..., Any]) -> AbstractContextManager[None]:
     """In the block, calls of graphs go to a function, with the method's name, the method and its arguments."""
-    for name in ("astream", "invoke", "stream"):
-        _intercept(name)
+    _intercept_calls()
     return setting(_around, around)
 
 
+def observing(notice: Callable[[Pregel], None]) -> AbstractContextManager[None]:
+    """In the block, a function sees each graph that is called, before it begins."""
+    _intercept_calls()
+    return setting(_notice, notice)
+
+
 @cache
+def _intercept_calls() -> None:
+    for name in ("astream", "invoke", "stream"):
+        _intercept(name)
+
+
 def _intercept(name: str) -> None:
     @wraps(method := getattr(Pregel, name))
     def call(*args: Any, **options: Any) -> Any:
+        if (notice := _notice.get()) is not None:
+            notice(args[0])
         return method(*args, **options) if (around := _around.get()) is None else around(name, method, *args, **options)
 
     setattr(Pregel, name, call)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial, wraps
 from itertools import count
@@ -24,7 +24,8 @@ from osprotocol.agents._hosted import StepSettings, as_step, is_hosted, is_repla
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, intercepting, options_of, using
-from osprotocol.agents._langgraph.durable_agents import AgentTools, DurableAgent, agent_of, tool_node_of
+from osprotocol.agents._langgraph.durable_agents import agent_of, tool_node_of
+from osprotocol.agents._langgraph.handover import AgentTools
 from osprotocol.agents._langgraph.retries import without_delays
 from osprotocol.agents._langgraph.savers import is_on
 from osprotocol.agents._langgraph.sending import GraphTranscript
@@ -46,10 +47,10 @@ require_internal(_is_entrypoint(entrypoint()(lambda _: None)), "langgraph", "the
 
 
 class _Async(Runnable[Any, Any]):
-    """A runnable that callbacks and traces do not see."""
+    """A runnable that callbacks and traces do not see. It has a `subgraph` if it is nothing but that."""
 
-    def __init__(self, invoke: Invoke) -> None:
-        self._invoke = invoke
+    def __init__(self, invoke: Invoke, subgraph: Graph | None = None) -> None:
+        self._invoke, self.subgraph = invoke, subgraph
 
     def invoke(self, input: Any, config: RunnableConfig | None = None, **kwargs: Any) -> Any:
         raise WorkflowDefinitionError("run_graph", "has made this copy of a graph, which only it can run")
@@ -99,8 +100,8 @@ class Rewriter:
             return node.copy(changes)
         if isinstance(node.bound, Pregel):
             inner = self.graph(node.bound, f"{whole}.", keys)
-            invoke, changes["subgraphs"] = partial(_nested, inner), [inner]
-        elif _is_entrypoint(graph):
+            return node.copy({**changes, "bound": _Async(partial(_nested, inner), inner), "subgraphs": [inner]})
+        if _is_entrypoint(graph):
             self.has_entrypoint = True
             invoke = partial(self._entrypoint, node.bound, prefix)
         else:
@@ -108,31 +109,30 @@ class Rewriter:
             # The timeout of a try would include a delay that is waited out in it.
             policies = () if node.timeout else node.retry_policy or graph.retry_policy
             changes |= {"retry_policy": without_delays(policies)} if policies else {}
-            tools = node.bound if isinstance(node.bound, ToolNode) else None
-            invoke = partial(self._step, whole, _with_records(node.bound).ainvoke, keys, policies, tools=tools)
-            invoke = self._in_agent(graph, name, prefix, invoke)
+            invoke = self._in_steps(graph, name, prefix, partial(self._step, whole, keys, policies))
         return node.copy({**changes, "bound": _Async(invoke)})
 
-    def _in_agent(self, graph: Graph, name: str, prefix: str, in_step: Callable[..., Awaitable[Any]]) -> Invoke:
-        """A node to which the options of its agent's `Durable` apply."""
-        agent, tools = agent_of(graph), tool_node_of(graph)
-        if agent is not None and name == "model":
-            return partial(in_step, settings=agent.model)
-        if agent is not None and name == "tools" and tools is not None:
-            with_subagents = partial(self._with_subagents, agent, prefix)
-            return AgentTools(self._run, prefix + name, agent, tools, in_step, with_subagents).invoke
-        return in_step
+    def _in_steps(self, graph: Graph, name: str, prefix: str, step: Callable[..., Awaitable[Any]]) -> Invoke:
+        """A plain node. In an agent, the options of its `Durable` apply."""
+        node, agent = graph.nodes[name].bound, agent_of(graph)
+        if isinstance(node, ToolNode):
+            step = partial(step, tools=node)
+            if agent is not None:
+                return AgentTools(
+                    self._run, prefix + name, agent, node, step, partial(self._with_subagents, prefix)
+                ).invoke
+        elif agent is not None and name == "model":
+            step = partial(step, settings=agent.model)
+        return partial(step, _with_records(node).ainvoke)
 
-    def _with_subagents(self, agent: DurableAgent, prefix: str, tool: str) -> AbstractContextManager[None]:
-        if tool not in agent.agents:
-            return nullcontext()
+    def _with_subagents(self, prefix: str, tool: str) -> AbstractContextManager[None]:
         loop, inner = asyncio.get_running_loop(), f"{prefix}{tool}."
         at_most_once = frozenset([f"{inner}tools"] if f"{prefix}tools" in self._run.at_most_once else [])
         silent = Rewriter(replace(self._run, at_most_once=at_most_once, transcript=GraphTranscript()))
 
         def call(name: str, method: Callable[..., Any], graph: Graph, /, *args: Any, **options: Any) -> Any:
             makes_own_steps = agent_of(graph) is not None and "tools" in graph.nodes and tool_node_of(graph) is None
-            if makes_own_steps or agent.is_bypassed_by(graph):  # `Durable` stops the latter at its first call
+            if makes_own_steps:  # it has a thread of its own, and runs as in `ctx.host`
                 return method(graph, *args, **options)
             return silent._call_graph(loop, inner, name, method, graph, *args, **options)
 
@@ -149,7 +149,7 @@ class Rewriter:
         number = next(numbers)  # not the name of its function, which a deploy may change
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.names.add(name)
-        in_step = _Async(partial(self._step, name, path.ainvoke, keys, None))
+        in_step = _Async(partial(self._step, name, keys, None, path.ainvoke))
         made = copy.copy(writer)
         made.afunc = getattr(branch._replace(path=in_step), route.__name__)
         return made
@@ -157,9 +157,9 @@ class Rewriter:
     async def _step(
         self,
         name: str,
-        invoke: Invoke,
         keys: frozenset[str],
         policies: Any,
+        invoke: Invoke,
         state: Any,
         config: RunnableConfig,
         settings: StepSettings | None = None,
@@ -179,7 +179,7 @@ class Rewriter:
             async def task(*args: Any, **kwargs: Any) -> Any:
                 named = {**{str(at): one for at, one in enumerate(args)}, **kwargs}
                 invoke: Invoke = lambda *_: as_async(function)(*args, **kwargs)  # noqa: E731
-                return await self._step(name, invoke, frozenset(), policies, named, get_config())
+                return await self._step(name, frozenset(), policies, invoke, named, get_config())
 
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 

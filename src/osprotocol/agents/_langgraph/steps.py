@@ -95,6 +95,10 @@ class GraphRun:
     repeated: dict[str, str] = field(default_factory=dict)
     tool_nodes: dict[str, set[asyncio.Future[None]]] = field(default_factory=dict)
 
+    def running_beside(self, name: str) -> set[asyncio.Future[None]]:
+        """Return the `tool_nodes` of the subgraph that runs here."""
+        return self.tool_nodes.setdefault(f"{above.get()} {name}", set())
+
 
 def place_of(config: RunnableConfig) -> str:
     """Where a task stands in the run of its graph. That is the same on replay, whatever the timing; its id is not."""
@@ -244,7 +248,7 @@ class NodeStep:
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
         changes[SCRATCHPAD] = replace(self._options[SCRATCHPAD], subgraph_counter=graphs)
-        beside = self._run.tool_nodes.setdefault(f"{above.get()} {self._name}", set())
+        beside = self._run.running_beside(self._name)
         if sending is not None:
             step = agent_step()
             self._run.repeated[self._task] = step.position

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 from uuid import UUID
 
@@ -37,8 +36,7 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     if not keeps_stopped_turn(stopped_turn_name("thread.checkpoints"), thread.id):
         return
     state = await graph.aget_state(thread.latest)
-    nested = await graph.copy({"checkpointer": thread.in_memory}).aget_state(thread.latest, subgraphs=True)
-    results = {key: found for key in keys if (found := _unwritten(graph, nested, key, thread))}
+    results = {key: found for key in keys if (found := await _unwritten(graph, state, key, thread))}
     if results or any(isinstance(task.result, dict) and keys & task.result.keys() for task in state.tasks):
         # New input would discard what the finished tasks have written, unless it is part of a checkpoint.
         config = await graph.aupdate_state(thread.latest, None, as_node=END)
@@ -48,9 +46,9 @@ async def save_stopped(graph: Pregel[Any, Any, Any, Any]) -> None:
     await thread.save(is_stopped=True)
 
 
-def _unwritten(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
+async def _unwritten(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
     """Return the messages that close the conversation under a key: those of unfinished subgraphs, or tool results."""
-    if of_subgraphs := list(_of_subgraphs(graph, state, key, thread)):
+    if of_subgraphs := await _of_subgraphs(graph, state, key, thread):
         return of_subgraphs
     messages = state.values.get(key, ())
     returned = (message for task in state.tasks for message in messages_in(thread.results.get(task.id)))
@@ -64,17 +62,19 @@ def _unwritten(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str
     return [noted[-1], *unknown] if is_overtaken else []
 
 
-def _of_subgraphs(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> Iterator[Any]:
-    """Yield what unfinished subgraphs, such as agents, would have added to the conversation so far."""
-    written = _ids_in(state.values.get(key, ()))
+async def _of_subgraphs(graph: Pregel[Any, Any, Any, Any], state: StateSnapshot, key: str, thread: Thread) -> list[Any]:
+    """Return what unfinished subgraphs of `run_graph`, such as agents, would have added to the conversation so far."""
+    written, added = _ids_in(state.values.get(key, ())), []
     for task in state.tasks:
-        if task.result or not isinstance(task.state, StateSnapshot):
+        subgraph = getattr(graph.nodes[task.name].bound, "subgraph", None) if task.state else None
+        if task.result or subgraph is None or subgraph.checkpointer is False:
             continue
-        subgraph = graph.nodes[task.name].subgraphs[0]
-        if isinstance(subgraph, Pregel) and key in message_keys(subgraph) and key in subgraph.output_channels:
-            messages = task.state.values.get(key, ())
-            yield from (message for message in messages if getattr(message, "id", None) not in written)
-            yield from _unwritten(subgraph, task.state, key, thread)
+        if key in message_keys(subgraph) and key in subgraph.output_channels:
+            place = {**task.state["configurable"], CONFIG_KEY_CHECKPOINTER: thread.in_memory}
+            inner = await subgraph.aget_state({"configurable": place})
+            added += [message for message in inner.values.get(key, ()) if getattr(message, "id", None) not in written]
+            added += await _unwritten(subgraph, inner, key, thread)
+    return added
 
 
 def _ids_in(messages: Any) -> set[str | None]:
