@@ -16,7 +16,8 @@ LAX = Ask(ApprovalConfig(timeout_ms=1, auto_approve_on_timeout=True))
     ("policy", "tool", "rule"),
     [
         *(({key: NO, "*": YES}, "db_drop", NO) for key in ("db_*", "*_drop", "d*_*p", "db_drop*", "**")),
-        *(({key: NO, "*": YES}, "db_drop", ASK) for key in ("db", "b_*", "DB_*", "db.*", "d?_*", "[d]b_*", "db(x)")),
+        *(({key: NO, "*": YES}, "db_drop", YES) for key in ("db", "b_*", "DB_*", "[d]b_*", "db(x)")),
+        *(({key: NO, "*": YES}, "db_drop", ASK) for key in ("db.*", "d?_*")),
         ({"a[0]*": NO, "*": YES}, "a[0].b", NO),
         ({"send mail*": NO, "*": YES}, "send mail now", NO),
         ({"db_*": NO, "db_read": YES}, "db_read", YES),
