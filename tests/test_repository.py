@@ -86,7 +86,7 @@ DOORS = {
     "pandas": ("_values/frames/",),
     "polars": ("_values/frames/",),
     "pyarrow": ("_values/frames/",),
-    "mcp": ("server/agents/", "cli/commands/mcp.py", "agents/_claude/calls.py"),
+    "mcp": ("server/agents/", "cli/commands/mcp.py", "agents/_claude/servers.py"),
     "mcp_types": ("server/agents/",),
     "agents": ("agents/",),
     "claude_agent_sdk": ("agents/",),
