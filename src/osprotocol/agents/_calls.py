@@ -23,6 +23,11 @@ from osprotocol.agents._hosted import agent_step, key_prefix
 BLOCKED = "A guard blocked the call. It was not executed."
 
 
+def whole_key(stored: str, prefix: str) -> str:
+    """Return an idempotency key that may have been stored without the `key_prefix` of its run."""
+    return prefix + stored if stored.startswith(":") else stored
+
+
 class Call(NamedTuple):
     """A call as a model has made it."""
 
@@ -77,7 +82,7 @@ class CallRecord:
     def key(self) -> str | None:
         """Its idempotency key; None until it has begun."""
         key: str | None = self.fields.get("key")
-        return self._root + key if key and key.startswith(":") else key
+        return key and whole_key(key, self._root)
 
     @property
     def is_asked_again(self) -> bool:

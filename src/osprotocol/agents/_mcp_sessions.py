@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple, TypeVar
-from weakref import finalize
 
-from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._calls import CallRecord
 from osprotocol.agents._hosted import this_run, warn
+from osprotocol.agents._object_tokens import token_of
 
 T = TypeVar("T")
-_label_by_session_id: dict[int, str] = {}
-"""For the live sessions of this process, which may outlast a pass. They need not be hashable."""
 
 
 class McpServer(NamedTuple):
@@ -60,7 +57,7 @@ def _note_session(server: McpServer) -> None:
     if server.name not in used_earlier:
         used_earlier[server.name] = not _record_first_use(server.name, None)
     session = server.find_session()
-    is_new = session is None or _record_first_use(server.name, _label_of(session))
+    is_new = session is None or _record_first_use(server.name, token_of(session))
     if is_new and used_earlier[server.name]:
         warn_of_new_session(server.name)
 
@@ -72,10 +69,3 @@ def _record_first_use(server: str, session: str | None) -> bool:
         return False
     record.update(is_used=True)
     return True
-
-
-def _label_of(session: object) -> str:
-    if id(session) not in _label_by_session_id:
-        _label_by_session_id[id(session)] = random_uuid()
-        finalize(session, _label_by_session_id.pop, id(session))
-    return _label_by_session_id[id(session)]

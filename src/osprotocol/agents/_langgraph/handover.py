@@ -25,7 +25,7 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from osprotocol._lifecycle.formats import STOPPED_WORK
-from osprotocol.agents._calls import CallRecord
+from osprotocol.agents._calls import CallRecord, whole_key
 from osprotocol.agents._hosted import key_prefix, record_of, setting, settings_of, step_name, this_run
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import observing
@@ -171,7 +171,7 @@ class AgentTools:
             node=self.agent.guard(self.node),
             rules=self.run.rules,
             at_most_once=self.name in self.run.at_most_once,
-            key=key_prefix() + key if key.startswith(":") else key,
+            key=whole_key(key, key_prefix()),
             question=(task.question or Ask()) if has_question else None,
         )
 

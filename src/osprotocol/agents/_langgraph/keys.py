@@ -18,7 +18,7 @@ from langchain_core.tracers.context import register_configure_hook
 from langgraph.errors import GraphInterrupt
 
 from osprotocol._runtime.adapters import AgentStep, PastOperation, digest_of_text
-from osprotocol.agents._calls import CallRecord
+from osprotocol.agents._calls import CallRecord, whole_key
 from osprotocol.agents._hosted import agent_step, key_prefix, record_of, setting, takes_new_path, warn
 from osprotocol.agents._langgraph.skips import AnswerGuard
 from osprotocol.agents._langgraph.state import digest_of
@@ -78,7 +78,7 @@ class Visit:
         """Take in the record of an execution, with its key if it has one."""
         self.guard.load(record, self._record)
         if key := record.get("key"):
-            self.key = self._root + key if key.startswith(":") else key
+            self.key = whole_key(key, self._root)
 
 
 @dataclass

@@ -15,8 +15,8 @@ from langgraph.store.memory import InMemoryStore
 from osprotocol._foundation.ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered, setting
 from osprotocol.agents._langgraph.keys import note
-from osprotocol.agents._langgraph.threads import token_of
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._object_tokens import token_of
 
 _VALUES = GraphValues()
 _writes: ContextVar[list[Any] | None] = ContextVar("osprotocol_langchain_store_writes", default=None)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Any
-from weakref import WeakKeyDictionary, finalize
+from weakref import WeakKeyDictionary
 
 from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver, CheckpointTuple, get_checkpoint_metadata
 from langgraph.checkpoint.memory import InMemorySaver
@@ -21,20 +21,12 @@ from osprotocol.agents._hosted import as_step, is_hosted
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.checkpoints import CheckpointLog
 from osprotocol.agents._langgraph.state import digest_of
+from osprotocol.agents._object_tokens import token_of
 from osprotocol.context import Context, current_context
 
 RESUME = "__resume__"
 """The channel that has the answers of a task."""
 require_internal(RESUME in WRITES_IDX_MAP, "langgraph-checkpoint", f"the channel {RESUME}")
-_token_by_id: dict[int, str] = {}
-
-
-def token_of(holder: object) -> str:
-    """Tells a checkpointer or store from the one that takes its place on replay, and that may be empty."""
-    if id(holder) not in _token_by_id:
-        _token_by_id[id(holder)] = random_uuid()
-        finalize(holder, _token_by_id.pop, id(holder))
-    return _token_by_id[id(holder)]
 
 
 def interrupts_in(writes: Sequence[tuple[str, Any]]) -> list[Interrupt]:
