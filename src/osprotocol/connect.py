@@ -116,6 +116,7 @@ def connect_hooked(
     recycle: int | None = None,
     threads: int | None = None,
     declared: Iterable[str] = (),
+    rotates_queues: bool = False,
     purpose: Literal["service", "one-off", "test"] = "service",
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
@@ -131,7 +132,8 @@ def connect_hooked(
     wait), and the `selected` workflows, if the worker is to execute only those and the child runs that they start.
     Only a worker with the `purpose` of a service stores declared schedules. One for a test serves all queues.
     A step process is replaced after `recycle` calls. At most `threads` sync steps execute at once. The queues in
-    `declared` need no workflow that names them.
+    `declared` need no workflow that names them. With `rotates_queues`, the queues take turns, whichever has the oldest
+    run.
     """
     from osprotocol.client import Client
 
@@ -156,6 +158,7 @@ def connect_hooked(
         check_embedded(needs_file_locks=not is_postgres(address or ""))
         from osprotocol._engine.engine import EmbeddedEngine
         from osprotocol._engine.signals import stop_on_sigterm
+        from osprotocol._engine.worker.queue_rotation import QueueRotation
 
         if worker:
             hooks.import_deferred()
@@ -177,6 +180,8 @@ def connect_hooked(
             queues=served,
         )
         engine.worker.claimer.selected = selected
+        if rotates_queues and served is not None:
+            engine.worker.claimer.rotation = QueueRotation(served)
         engine.worker.processes.target, engine.worker.processes.recycle = client._target, recycle
         engine.worker.stores_schedules = purpose == "service"
         engine.reporter.watches_queues = purpose == "one-off"
@@ -196,6 +201,7 @@ def connect_hooked(
         if host is None:
             return await open_engine()
         work = {"worker": worker, "queues": queues, "selected": selected, "declared": declared, "purpose": purpose}
+        work["rotates_queues"] = rotates_queues
         sizes = {"concurrency": concurrency, "threads": threads, "recycle": recycle}
         return await host.join(client, {**work, **sizes, "grace": grace, "log_level": log_level})
 

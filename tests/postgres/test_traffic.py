@@ -149,7 +149,10 @@ def search(connection, most):
     return sorted(key for _, key in json.loads(runs)), has_more
 
 
-def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url):
+@pytest.mark.parametrize(
+    ("query", "further"), [("ready_runs", ()), ("ready_in_turn", ('["p", "q"]', '{"a": "p", "b": "q"}'))]
+)
+def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url, query, further):
     """Also with the plan that was made while the table was small."""
     read = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_all_tables WHERE relid = ?::text::regclass"
 
@@ -157,7 +160,7 @@ def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url):
         table = f"{store.address.schema}.runs"
         transaction.connection.begin()
         [(before,)] = transaction.rows(read, table)
-        transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 4, "[]", "[]")
+        transaction.rows(query, '["a", "b"]', 0, 0, "[]", 4, "[]", "[]", *further)
         transaction.apply(transaction._locked[0], c.Claim(1))
         transaction.connection.execute(*transaction.last_statement(is_synced=False))
         [(after,)] = transaction.rows(read, table)

@@ -91,7 +91,7 @@ ALLOWED_SCANS = {
 ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
 # Tables of a small size in a plan: constants, arguments and the recursive family or ancestors themselves.
 SMALL = {"CONSTANT", "a", "above", "f", "family", "held", "json_each", "newest", "quoted"}
-SMALL |= {"heads", "queues", "oldest", "chosen"}  # what a claim has found so far
+SMALL |= {"heads", "queues", "turns", "oldest", "chosen"}  # what a claim has found so far
 SMALL |= {"awaited", "names"}  # the keys of one run; at most 100 names
 
 
@@ -135,6 +135,8 @@ def plan(query: str) -> list[str]:
 def test_a_query_finds_its_rows_by_an_index(name: str) -> None:
     """No named query scans a table that grows, except those that are named with a reason."""
     scanned = [line.split()[1] for line in plan(QUERIES[name]) if line.startswith("SCAN")]
+    if "row_number()" in QUERIES[name]:  # it scans the rows that other lines of the plan have found
+        scanned = [source for source in scanned if not source.startswith("(subquery-")]
     assert bool(set(scanned) - SMALL) == (name in ALLOWED_SCANS), plan(QUERIES[name])
 
 
@@ -144,8 +146,12 @@ def test_a_hot_query_sorts_nothing(name: str) -> None:
     assert not [line for line in plan(QUERIES[name]) if "TEMP B-TREE" in line]
 
 
-@pytest.mark.parametrize("name", ["ready_runs", "ready_children"])
-def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str) -> None:
+@pytest.mark.parametrize(
+    ("name", "further"),
+    [("ready_runs", ()), ("ready_children", ('["flow1"]',)), ("ready_in_turn", ('["q"]', '{"flow0":"q","flow2":"q"}'))],
+    ids=["ready_runs", "ready_children", "ready_in_turn"],
+)
+def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str, further: tuple[str, ...]) -> None:
     def instructions(waiting: int) -> int:
         connection, counted = in_memory(), []
         for key in range(1, waiting + 1):
@@ -156,10 +162,9 @@ def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str) ->
             elsewhere = start._replace(key=1_000 + key, id=f"other{key}", queue="other")
             connection.execute(QUERIES["insert_run"], row_of(decide(None, elsewhere, 1).state))
         connection.set_progress_handler(lambda: bool(counted.append(1)), 1)
-        selected = ('["flow1"]',) if name == "ready_children" else ()
         names = '["flow0", "flow2"]'
-        runs, has_more, _ = connection.execute(QUERIES[name], (names, 0, 0, "[3]", 3, "[]", names, *selected)).get
-        assert ([key for _, key in json.loads(runs)], has_more) == ([2, 5, 6], 1)
+        runs, has_more, _ = connection.execute(QUERIES[name], (names, 0, 0, "[3]", 3, "[]", names, *further)).get
+        assert ([key for *_, key in json.loads(runs)], has_more) == ([2, 5, 6], 1)
         return len(counted)
 
     assert instructions(300) == instructions(30)

@@ -130,7 +130,10 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries |= read_queries("_store", "timeouts.sql") | read_queries("_store", "outlines.sql")
     queries |= read_queries("_store", "parts.sql")
     queries |= read_queries(package, "queries.sql")
-    ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
+    lanes, selected = queries.pop("with_ready_lanes"), queries.pop("and_is_selected")
+    ready = queries["ready_runs"].replace("{with_ready_lanes}", lanes)
+    in_turn = queries["ready_in_turn"].replace("{with_ready_lanes}", lanes)
+    queries["ready_in_turn"] = in_turn.replace("{is_ready}", _IS_READY)
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
         queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", also)
     for mark, columns in filled.items():

@@ -14,6 +14,7 @@ from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.capacity import Capacity, Room
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
+from osprotocol._engine.worker.queue_rotation import QueueRotation
 from osprotocol._engine.worker.ready_runs import Lanes, Ready, Search
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._lifecycle import commands as c
@@ -97,6 +98,7 @@ class Claimer:
     Attributes:
         free_slots: the worker's free concurrency slots.
         selected: the workflows that it claims, with the child runs that they start; None for all of its queues.
+        rotation: lets its queues take turns; None to claim the oldest runs of all queues.
         unusable: runs that are too damaged to be executed or stopped.
         on_evicted: called on the event loop when a claim finds that this worker was evicted.
         pauses: the queues and workflows whose runs it leaves alone.
@@ -114,6 +116,7 @@ class Claimer:
         # One half of the slots executes while the server commits the other.
         self._most_at_once = ALL_ROWS if host.store.is_local else max(concurrency // 2, _WORTH_A_COMMIT)
         self.selected: frozenset[str] | None = None
+        self.rotation: QueueRotation | None = None
         self.unusable: set[int] = set()
         self.on_evicted: Callable[[], None] = lambda: None
         self.pauses = Pauses()
@@ -168,6 +171,8 @@ class Claimer:
             self._search_again()
 
     def _is_in_the_way(self, attempt: Attempt) -> bool:
+        if self.rotation is not None and attempt.claim.workflow._pool:
+            return True  # a task that was claimed ahead has booked the turn of another queue
         return self.free_slots <= 0 or (attempt.claim.state.queue or attempt.claim.state.workflow) in self._share.costs
 
     @property
@@ -417,8 +422,10 @@ class Claimer:
             cost = self._take(transaction, key, credit)
             if cost is None:
                 has_left = True
-            else:
-                credit -= cost
+                continue
+            credit -= cost
+            if self.rotation is not None:
+                self.rotation.end_turn(found.queues[taken])
         # Runs that other workers have locked are theirs to claim, or to report as ready again.
         return _Remaining(has_more=found.has_more and bool(found.keys), has_left=has_left)
 
@@ -457,7 +464,10 @@ class Claimer:
         if self.pauses:
             lanes = lanes.only_unpaused(transaction, self.pauses)
         skipped = [*self._host.left.copy(), *self.unusable]
-        return Search(lanes, self.selected, deaths, skipped, most).run(transaction)
+        search = Search(lanes, self.selected, deaths, skipped, most)
+        if self.rotation is None:
+            return search.run(transaction)
+        return search.run_in_turn(transaction, self.rotation.begin_search(self._without_room))
 
     def claim(self, transaction: Transaction, key: int) -> None:
         """Claim a run: change its owner and epoch, and read its journal if that is short, in this transaction."""

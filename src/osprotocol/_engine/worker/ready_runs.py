@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from math import ceil
 from typing import Any, NamedTuple
 
@@ -79,11 +79,13 @@ class Ready(NamedTuple):
         keys: the runs that have been ready longest, across workflows, so that a busy workflow starves no other.
         has_more: more runs are ready.
         has_suspects: runs are ready that were in more worker crashes than the search allowed.
+        queues: the queue of each key, if the queues took turns.
     """
 
     keys: list[int]
     has_more: bool
     has_suspects: bool
+    queues: Sequence[str] = ()
 
 
 class Search(NamedTuple):
@@ -111,6 +113,22 @@ class Search(NamedTuple):
             keys=[key for _, key in oldest_first[: self.most]],
             has_more=len(oldest_first) > self.most or any(has_more for _, has_more, _ in rows),
             has_suspects=any(has_suspects for _, _, has_suspects in rows),
+        )
+
+    def run_in_turn(self, transaction: Transaction, queues: list[str]) -> Ready:
+        """Find the oldest run of each queue in this order, then the second oldest, and so on, with one query."""
+        assert self.selected is None
+        known = known_workflows()
+        queue_by_workflow = {name: known[name].queue for name in self.lanes.workflows}
+        [(found, has_more, has_suspects)] = transaction.rows(
+            "ready_in_turn", *self._parameters(self.lanes), encode(queues), encode(queue_by_workflow)
+        )
+        in_turn = sorted(decode(found))
+        return Ready(
+            keys=[key for _, _, key in in_turn],
+            has_more=bool(has_more),
+            has_suspects=bool(has_suspects),
+            queues=[queues[turn] for _, turn, _ in in_turn],
         )
 
     def _rows(self, transaction: Transaction) -> list[tuple[Any, ...]]:

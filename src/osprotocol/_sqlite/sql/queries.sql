@@ -44,9 +44,9 @@ WHERE id > ? ORDER BY id LIMIT ?;
 -- name: runs_since
 SELECT run FROM journal WHERE id > ?;
 
--- The `Ready` of `claims.py`, with the marks of `queries.py`. `heads` hops through the index from one queue to the next,
+-- Begins each search for ready runs, with the marks of `queries.py`. `heads` hops through the index from lane to lane,
 -- so workflows without ready runs cost nothing.
--- name: ready_runs
+-- name: with_ready_lanes
 WITH RECURSIVE heads (key) AS (
   SELECT (SELECT key FROM runs WHERE {is_ready} AND {lane} >= '' ORDER BY {lane}, deaths LIMIT 1)
   UNION ALL
@@ -55,11 +55,15 @@ WITH RECURSIVE heads (key) AS (
     (SELECT key FROM runs WHERE {is_ready} AND {lane} > h.lane ORDER BY {lane}, deaths LIMIT 1)
   ) FROM heads JOIN (SELECT key, {lane} AS lane, deaths FROM runs) h USING (key)
 ), queues AS MATERIALIZED (
-  SELECT {lane} AS lane, deaths FROM heads JOIN runs USING (key) WHERE CASE
+  SELECT {lane} AS lane, workflow, queue, deaths FROM heads JOIN runs USING (key) WHERE CASE
     WHEN queue IS NULL THEN workflow IN (SELECT value FROM json_each(?1))
     ELSE (?6 = 'null' OR queue IN (SELECT value FROM json_each(?6))) AND workflow IN (SELECT value FROM json_each(?7))
   END
-), oldest AS MATERIALIZED (
+);
+
+-- The `Ready` of `ready_runs.py`.
+-- name: ready_runs
+{with_ready_lanes}, oldest AS MATERIALIZED (
   SELECT r.ready_at, r.key FROM queues CROSS JOIN runs r WHERE queues.deaths BETWEEN ?2 AND ?3 AND r.key IN (
     SELECT key FROM runs c WHERE {is_ready} AND {lane} = queues.lane AND deaths = queues.deaths AND format <= {newest_format}
     AND key NOT IN (SELECT value FROM json_each(?4)) {and_is_selected} ORDER BY ready_at LIMIT ?5 + 1
@@ -68,6 +72,25 @@ WITH RECURSIVE heads (key) AS (
   SELECT * FROM oldest ORDER BY ready_at, key LIMIT ?5
 )
 SELECT (SELECT json_group_array(json_array(ready_at, key)) FROM chosen),
+       (SELECT count(*) > ?5 FROM oldest), EXISTS (SELECT 1 FROM queues WHERE deaths > ?3);
+
+-- As `ready_runs`, but in rounds: the oldest run of each queue in the order of ?8, then the second oldest, and so on.
+-- ?9 has the queue that each workflow declares. A run is returned as its round, the index of its queue, and its key.
+-- name: ready_in_turn
+{with_ready_lanes}, turns AS MATERIALIZED (
+  SELECT lane, deaths, (
+    SELECT key FROM json_each(?8) WHERE value = coalesce(queue, (SELECT value FROM json_each(?9) WHERE key = workflow))
+  ) AS turn FROM queues WHERE deaths BETWEEN ?2 AND ?3
+), oldest AS MATERIALIZED (
+  SELECT row_number() OVER (PARTITION BY turn ORDER BY r.ready_at, r.key) AS round, turn, r.key
+  FROM turns CROSS JOIN runs r WHERE r.key IN (
+    SELECT key FROM runs WHERE {is_ready} AND {lane} = turns.lane AND deaths = turns.deaths AND format <= {newest_format}
+    AND key NOT IN (SELECT value FROM json_each(?4)) ORDER BY ready_at LIMIT ?5 + 1
+  )
+), chosen AS (
+  SELECT * FROM oldest ORDER BY round, turn LIMIT ?5
+)
+SELECT (SELECT json_group_array(json_array(round, turn, key)) FROM chosen),
        (SELECT count(*) > ?5 FROM oldest), EXISTS (SELECT 1 FROM queues WHERE deaths > ?3);
 
 -- As `next_in_line`, without runs that have a request or have expired, or that are in or below one of some lanes.

@@ -104,7 +104,8 @@ async def worker(
         settings: dict[str, Any] = {"concurrency": concurrency or 100, "grace": grace_s, "recycle": recycle}
         if celery:
             bridge, served = await start_bridge(session, celery, targets, queue, concurrency, recycle)
-            settings |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size, "declared": bridge.queues}
+            settings |= {"concurrency": 100 + bridge.pool_size, "threads": bridge.pool_size}
+            settings |= {"declared": bridge.queues, "rotates_queues": True}
         else:
             settings["selected"] = load_selection(targets)
             bridge, served = None, served_by(targets, settings["selected"], queue)
