@@ -22,6 +22,8 @@ SELECT =
 # For `make test-full`: a folder of tests, and 1 to skip the stages that passed in the last run.
 AREA =
 RESUME =
+# For `make test-celery-older` and `make test-celery-reference`: only this version.
+CELERY =
 # For `make next-slice`: the last commit before the issue.
 SINCE = HEAD
 # How long each long suite may look for a failure.
@@ -46,7 +48,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
+.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
 
 # `make help` lists the targets whose comment begins with ##, and `make help-all` also those with #.
 list_targets = awk -F ':.* $(1) ' '/^[a-z-]+:.* $(1) / { printf "  make %-$(2)s %s\n", $$1, $$2 }' Makefile
@@ -152,8 +154,19 @@ test-psycopg-oldest: setup-postgres # Run a few tests on PostgreSQL with the old
 	@$(BIN)/uv -q pip install -p $(VENV) --target $(VENV)/lowest --resolution lowest-direct '$(PSYCOPG)'
 	OSP_REQUIRE_POSTGRES=1 PYTHONPATH=$(abspath $(VENV))/lowest $(BIN)/pytest -q tests/postgres/test_{direct,large_values}.py
 
-test-celery-reference: setup # Run the bridge's scenarios on Celery's own worker, with Redis as the broker
-	$(BIN)/pytest --set long tests/celery $(PYTEST_ARGS)
+# Runs tests/celery with the options $(2), on CELERY or on each version that $(1) of tests/celery/versions.py lists.
+define on_each_celery
+	@versions=$(if $(CELERY),'$(CELERY)',$$($(BIN)/python -c 'from tests.celery import versions; print(*versions.$(1))')) || exit 1; \
+	failed=; for version in $$versions; do \
+	  $(BIN)/pytest --celery=$$version $(2) tests/celery $(PYTEST_ARGS) || failed="$$failed $$version"; \
+	done; [ -z "$$failed" ] || { echo "Failed on Celery$$failed" >&2; exit 1; }
+endef
+
+test-celery-older: setup-postgres # Run the bridge's scenarios on each older Celery that we support [CELERY=5.4]
+	$(call on_each_celery,PINS_BY_VERSION,-m 'not long')
+
+test-celery-reference: setup # Run the bridge's scenarios on each version's own worker, with Redis as the broker [CELERY=5.4]
+	$(call on_each_celery,VERSIONS,--set long)
 
 setup-agents: setup # Install the agent frameworks in .venv
 	@$(BIN)/python -c 'import ag_ui, agents, claude_agent_sdk, deepagents, fastmcp, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \

@@ -6,6 +6,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from tests.celery.site import Site
+from tests.celery.versions import environment_for
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.harness import new_schema
 
@@ -26,11 +27,12 @@ def broker(request):
 
 
 @pytest.fixture
-def _build(broker, request, tmp_path_factory):
+def _build(broker, celery_version, request, tmp_path_factory):
     if not shutil.which("redis-server"):
         pytest.skip("there is no redis-server here")
 
     def build(**options):
+        options["environment"] = environment_for(celery_version) | (options.get("environment") or {})
         folder = tmp_path_factory.mktemp("shop")
         if broker == "postgres":
             return Site(folder, f"{request.getfixturevalue('server').url}?schema={new_schema()}", **options)

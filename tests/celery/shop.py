@@ -122,6 +122,11 @@ def add(x, y):
 
 
 @app.task
+def versions(names):
+    return {name: __import__(name).__version__ for name in names}
+
+
+@app.task
 def total(numbers):
     return sum(numbers)
 

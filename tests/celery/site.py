@@ -14,6 +14,7 @@ import subprocess
 import sys
 import textwrap
 import time
+from functools import cached_property
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -108,6 +109,11 @@ class Site:
         self._sender.stdout.close()
         with contextlib.suppress(BrokenPipeError):
             self._sender.stdin.close()
+
+    @cached_property
+    def version(self):
+        """Celery's, such as ``(5, 4)``, for a scenario in which its own worker differs between versions."""
+        return self.evaluate("import celery; celery.VERSION[:2]")
 
     def client(self):
         """An osprotocol client of the bridge's database, for `async with`."""

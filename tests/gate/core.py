@@ -23,6 +23,7 @@ SMOKE_TEST_BY_AREA = {
     "PostgreSQL": "tests/postgres/test_workers.py::test_a_killed_workers_run_goes_on_elsewhere",
     "browser": "tests/browser/test_answering.py::test_an_approval_from_the_inbox_lets_the_run_go_on",
     "Celery": "tests/celery/test_calling.py::test_get_returns_the_result",
+    "Celery's version": "tests/celery/test_versions.py::test_the_sender_and_the_worker_run_the_chosen_version[sqlite]",
     "Django": "tests/django/test_app.py::test_a_worker_needs_no_target",
     "Claude": "tests/agents/test_claude.py::test_a_hook_checks_the_arguments_that_an_approver_has_changed",
     "LangChain": "tests/agents/test_langchain.py::test_approvers_change_the_arguments_of_a_call",

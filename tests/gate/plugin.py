@@ -1,4 +1,4 @@
-"""pytest's options `--set` and `--slice`. Without them, what you name runs whole."""
+"""pytest's options `--set`, `--slice` and `--celery`. Without them, what you name runs whole."""
 
 import inspect
 from collections.abc import Generator
@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.celery.versions import NEWEST, VERSIONS, version_of_slice
 from tests.gate.listing import case_of, write_cases
 from tests.gate.rotation import NoHistoryError, changed_files
 from tests.gate.selection import select
@@ -16,6 +17,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("osprotocol's suite")
     group.addoption("--set", choices=SETS, help="run only this set; the default is quick, unless you name tests")
     group.addoption("--slice", type=int, metavar="NUMBER", help="run only what the gate runs in this slice")
+    group.addoption(
+        "--celery", choices=VERSIONS, help="run tests/celery on this version, not the slice's or the newest"
+    )
     group.addoption("--list-cases", type=Path, metavar="FILE", help="write the selected tests to a file, as JSON")
 
 
@@ -24,12 +28,26 @@ def _wanted_set(config: pytest.Config) -> str | None:
     return config.option.set or (None if names_tests else "quick")
 
 
+def _celery_version(config: pytest.Config) -> str:
+    if config.option.celery:
+        return config.option.celery
+    return NEWEST if config.option.slice is None else version_of_slice(config.option.slice)
+
+
+@pytest.fixture(scope="session")
+def celery_version(pytestconfig: pytest.Config) -> str:
+    """The version on which the scenarios of the bridge run, such as "5.4"."""
+    return _celery_version(pytestconfig)
+
+
 def pytest_report_header(config: pytest.Config) -> list[str]:
     lines = []
     if wanted := _wanted_set(config):
         lines.append(f"Only the {wanted} tests. To run all tests of a file, name it without --set.")
     if config.option.slice is not None:
         lines.append(f"Only slice {config.option.slice}, the core and changed tests.")
+    if (version := _celery_version(config)) != NEWEST:
+        lines.append(f"The bridge's scenarios run with --celery={version}.")
     return lines
 
 

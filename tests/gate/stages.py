@@ -63,6 +63,7 @@ STAGES = (
     Stage("test-django-newest", turns=[3], watches=(".ci/newest-django",), areas=("django",)),
     Stage("test-agent-protocols", turns=[4], watches=("tests/server/agents/suite*",), areas=("agents", "server")),
     Stage("test-agents-newest", is_sliced=True, turns=[6], areas=("agents",)),
+    Stage("test-celery-older", turns=[], areas=("celery",)),  # in the gate, the slice chooses one version
     Stage("test-long", "long", turns=[]),
 )
 

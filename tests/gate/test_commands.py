@@ -67,6 +67,11 @@ def test_a_slice_runs_a_part_of_a_set(tmp_path):
     assert 0 < len(collect(*with_our_settings(file), "--set=postgres", "--slice=0")) < 40
 
 
+@pytest.mark.parametrize(("options", "version"), [(["--slice=1"], "5.5"), (["--slice=1", "--celery=5.4"], "5.4")])
+def test_the_slice_chooses_the_version_of_celery_unless_you_do(run_mixed, options, version):
+    assert f"run with --celery={version}." in run_mixed(*options)
+
+
 def test_make_help_fits_on_a_screen():
     targets = [line.split()[1] for line in output_of("make", "-s", "help").splitlines()]
     assert {"test", "gate", "test-full", "help-all"} <= set(targets)

@@ -53,9 +53,9 @@ def test_every_gate_begins_with_the_quick_tests_types_and_the_wheel(number):
     assert targets(stages_of_gate(number))[:3] == ["test", "check", "test-wheel"]
 
 
-def test_every_stage_but_the_long_tests_has_a_turn():
+def test_every_stage_but_the_long_tests_and_the_repeats_on_older_celery_has_a_turn():
     in_a_round = {target for number in range(SLICES) for target in targets(stages_of_gate(number))}
-    assert set(targets(STAGES)) - in_a_round == {"test-long"}
+    assert set(targets(STAGES)) - in_a_round == {"test-long", "test-celery-older"}
 
 
 def test_one_slice_uses_the_newest_agent_frameworks():
