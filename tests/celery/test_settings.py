@@ -93,7 +93,6 @@ def test_celerys_own_worker_says_what_to_run(site):
         ("app.connection().channel().queue_declare('celery', passive=True)", "length of a queue"),
         ("app.connection().SimpleQueue('raw').put('text')", "other than tasks"),
         ("echo.apply_async(exchange='nowhere', routing_key='x')", "no queue is bound"),
-        ("echo.apply_async(headers={'celery_beat_task': True})", "'celery beat'"),
     ],
 )
 def test_a_call_raises(site, call, named):

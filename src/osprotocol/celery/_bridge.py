@@ -189,7 +189,7 @@ class Bridge:
             runs = (await client.runs(workflow=name, status=_UNFINISHED)).items
             if any(ID in run.labels and run.queue in self.queues for run in runs):
                 self._tasks.define(name)
-        await self._beat.delete_removed(client)
+        await self._beat.delete_removed(client, [count.workflow for count in counts])
         return min(max(2, 100 * (time.monotonic() - began)), 60)
 
 
