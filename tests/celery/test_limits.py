@@ -15,13 +15,15 @@ def test_a_soft_limit_of_one_call_fails_the_task(site):
 
 def test_a_hard_limit_reaches_the_result_the_errback_the_hooks_and_the_signal(site):
     id = site.send("hard_limited.s().on_error(errback.s())")
-    errors = [site.outcome(id).error] + [
-        site.noted(kind, id).error for kind in ("errback", "on_failure", "task_failure")
-    ]
-    assert errors == ["TimeLimitExceeded"] * 4
-    assert site.noted("after_return", id).state == "FAILURE"
+    errors = [site.outcome(id).error] + [site.noted(kind, id).error for kind in ("errback", "task_failure")]
+    assert errors == ["TimeLimitExceeded"] * 3
     site.noted("on_timeout", id)
     site.logged(f"Hard time limit (0.5s) exceeded for shop.hard_limited[{id}]")
+    if site.version >= (5, 7):
+        assert site.noted("on_failure", id).error == "TimeLimitExceeded"
+        assert site.noted("after_return", id).state == "FAILURE"
+    else:
+        assert site.notes("on_failure", id) + site.notes("after_return", id) == []
 
 
 def test_a_hard_limit_of_one_call_spares_other_tasks(site):
@@ -42,11 +44,16 @@ def test_a_hard_limit_in_a_chord_fails_its_body(site):
     assert site.outcome(site.send("chord([echo.s(1), hard_limited.s()], total.s())")).state == "FAILURE"
 
 
-def test_an_unacknowledged_timeout_runs_again(site):
+def test_an_unacknowledged_timeout_runs_again_since_celery_5_5(site):
     id = site.hold("hold_unacknowledged", time_limit=1)
-    site.noted("holding", id, times=2)
-    site.release()
-    site.noted("on_success", id)
+    if site.version >= (5, 5):
+        site.noted("holding", id, times=2)
+        site.release()
+        site.noted("on_success", id)
+    else:
+        assert site.outcome(id).error == "TimeLimitExceeded"
+        site.call("echo.s() | echo.s()")
+        assert site.tries(id) == 1
 
 
 def test_a_rate_limit_spaces_tasks(site):
@@ -98,6 +105,8 @@ def test_a_dead_child_in_a_chord_fails_its_body(site, deaths):
 @pytest.mark.parametrize(("task", "retries"), [("die_rejected", 0), ("die_retried", 1)])
 @once_in_ci
 def test_a_task_that_asks_for_it_runs_again_after_its_child_died(site, deaths, task, retries):
+    if retries and site.version < (5, 7):
+        pytest.skip("retry_on_worker_lost is new in Celery 5.7")
     id = deaths[task]
     assert (site.result(id), site.tries(id), site.notes("task_failure", id)) == ("survived", 2, [])
     site.until(lambda: len(site.notes("on_retry", id)) == retries)

@@ -52,9 +52,15 @@ def test_a_requeued_task_runs_again_as_redelivered(site):
     assert site.call("reject_once", True) is True
 
 
-def test_a_rejected_task_fails(site):
+def test_a_rejected_task_ends_and_has_failed_since_celery_5_7(site):
     id = site.send("reject_once", False)
-    assert (site.outcome(id).error, site.noted("task_failure", id).error, site.tries(id)) == ("Reject", "Reject", 1)
+    if site.version >= (5, 7):
+        assert (site.outcome(id).error, site.noted("task_failure", id).error) == ("Reject", "Reject")
+    else:
+        site.noted("task_postrun", id)
+        site.call("echo.s() | echo.s()")
+        assert (site.stored(id).state, site.notes("task_failure", id)) == ("PENDING", [])
+    assert site.tries(id) == 1
 
 
 def test_an_unacknowledged_failure_does_not_run_again(site):
