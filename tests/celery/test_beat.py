@@ -122,8 +122,13 @@ def strike_four(site):
 @once_in_ci
 def test_crontabs_fire_in_the_applications_zone_and_old_results_are_removed(new_site, broker):
     site = new_site(code=NIGHTLY + CLOCK * (broker == "reference"), result_backend=DATABASE, timezone=ZONE.key)
-    long_ago = datetime(2020, 1, 1, tzinfo=ZONE)
-    site.evaluate("app.now = lambda: at; app.backend.store_result('old', 1, 'SUCCESS')", at=long_ago)
+    site.evaluate("""
+        app.backend.store_result("old", 1, "SUCCESS")
+        with app.backend.ResultSession() as session:
+            result = session.query(app.backend.task_cls).one()
+            result.date_done = result.date_done.replace(year=2020)
+            session.commit()
+    """)
     site.start_beat()
     site.start()
     strike_four(site)
