@@ -351,7 +351,8 @@ CREATE TABLE workers (
   limits TEXT,
   format INTEGER NOT NULL DEFAULT 1,
   queues TEXT,
-  ended_at INTEGER
+  ended_at INTEGER,
+  celery TEXT
 ) STRICT;
 
 CREATE TABLE deleted_starts (
