@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from tests.celery.conftest import once_in_ci
+from tests.celery.conftest import once_in_ci, sqlite_only
 
 
 def test_as_many_tasks_run_at_once_as_there_are_processes(site):
@@ -59,3 +59,42 @@ def test_a_process_is_replaced_after_so_many_tasks(new_site, setting, option):
     seen = [site.call("whereabouts") for _ in range(3)]
     assert list(Counter(one["process"] for one in seen).values()) == [2, 1]
     site.call("send_context")  # a process that was forked while the worker ran can send too
+
+
+@sqlite_only
+def test_autoscaling_is_named_and_the_pool_has_its_maximum(new_site):
+    site = new_site(environment={"CELERY_WORKER_AUTOSCALE": "3,0"})
+    worker = site.osp("worker", "--celery", "shop:app")
+    assert len({site.noted("holding", site.hold()).pid for _ in range(3)}) == 3
+    assert "there is no autoscaling" in worker.log
+
+
+SPAWNED = {
+    "environment": {"FORKED_BY_MULTIPROCESSING": "1"},  # older versions need it for any spawned pool
+    "code": """
+        import billiard
+
+        billiard.set_start_method("spawn", force=True)  # as on macOS
+        app.conf.worker_pool_start_method = "spawn"
+        if billiard.current_process().name != "MainProcess":
+            os.environ["OSP_URL"] = "from-settings.db"  # as Django's settings do, although --db takes precedence
+        app.conf.imports = ["shop"]
+
+        @app.task
+        def lose_database():
+            from osprotocol import BlockingClient, errors
+
+            def start(*args, real=BlockingClient.start):
+                BlockingClient.start = real
+                raise errors.StoreError("runs", "cannot connect")
+
+            BlockingClient.start = start
+    """,
+    "task_publish_retry": False,
+}
+
+
+@sqlite_only
+def test_a_spawned_process_sends_to_the_workers_database_and_outlasts_an_outage(shared_site):
+    seen = shared_site(**SPAWNED).call("lose_database.s() | whereabouts.si()")
+    assert "worker" not in seen  # a forked process would have inherited it

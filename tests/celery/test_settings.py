@@ -86,11 +86,12 @@ def test_celerys_own_worker_says_what_to_run(site):
 @pytest.mark.parametrize(
     ("call", "named"),
     [
-        ("app.control.inspect().active()", "'active'"),
+        ("app.control.inspect().stats()", "'stats'"),
+        ("app.control.inspect().registered('queue')", "arguments of registered"),
         ("app.control.rate_limit('shop.add', '1/s')", "'rate_limit'"),
         ("app.control.shutdown()", "'shutdown'"),
         ("app.control.purge()", "support purge"),
-        ("app.connection().channel().queue_declare('celery', passive=True)", "length of a queue"),
+        ("app.connection().channel().client.llen('celery')", "no Redis client"),
         ("app.connection().SimpleQueue('raw').put('text')", "other than tasks"),
         ("echo.apply_async(exchange='nowhere', routing_key='x')", "no queue is bound"),
     ],

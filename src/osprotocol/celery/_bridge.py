@@ -19,11 +19,11 @@ from celery.worker.state import REVOKE_EXPIRES
 import osprotocol
 from osprotocol import Client, RunSnapshot
 from osprotocol.celery._beat import Beat, close_connections, served_workflows
-from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
+from osprotocol.celery._messages import CANCELLED, FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
 from osprotocol.celery._prefetch import Prefetch
 from osprotocol.celery._process import CeleryProcess
 from osprotocol.celery._requirements import WORKER_INTERNALS, check_celery
-from osprotocol.celery._settings import errors_of, warnings_of
+from osprotocol.celery._settings import autoscale_maximum, errors_of, warnings_of
 from osprotocol.celery._tasks import BY_CELERY, Tasks, is_not_logged_by_celery
 from osprotocol.errors import EngineError, InvalidOptionError, RunNotFoundError
 
@@ -103,12 +103,14 @@ class Bridge:
     Attributes:
         pool_size: the number of threads that the worker must have: one waits for each running task.
         queues: those that it must serve.
+        description: what it must publish for `inspect`.
     """
 
     def __init__(self, app: Any, name: str, url: str, options: dict[str, object]) -> None:
         for warning in warnings_of(app):
             _log.warning("%s", warning)
         self._beat = Beat(app)
+        options = options | {"concurrency": options["concurrency"] or autoscale_maximum()}
         given = [f"--{option}={value}" for option, value in options.items() if value is not None]
         alone = ["--without-gossip", "--without-mingle", "--without-heartbeat", "--hostname=celery@%h"]
         self.celery = CeleryProcess(["--quiet", "--app", name, "worker", *alone, *given], url)
@@ -117,7 +119,7 @@ class Bridge:
         """Wait for Celery's worker, and define its tasks. Call it before the client connects."""
         ready = await self.celery.wait_until_ready()
         self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), OWN_QUEUE]
-        self._can_prefetch = ready.can_prefetch
+        self._can_prefetch, self.description = ready.can_prefetch, ready.description
         self._jobs: list[asyncio.Task[None]] = []
         self._client: asyncio.Future[Client] = asyncio.Future()
         self._revocations = Feed(
@@ -126,13 +128,13 @@ class Bridge:
         self._tasks = Tasks(self.celery, self.queues[0], self._catch_up)
         _log.addFilter(is_not_logged_by_celery)
         for task_name, (acks_late, per_second) in ready.tasks.items():
-            self._tasks.define(name_for(task_name), acks_late, per_second)
+            self._tasks.define(task_name, acks_late, per_second)
 
         @osprotocol.task(name=REVOKE, queue=OWN_QUEUE)
         async def revoke(args: str, kwargs: str, message: Hidden) -> None:
             """A revocation of Celery tasks. Every worker reads it."""
 
-        @osprotocol.task(name="celery.cancelled", queue=OWN_QUEUE, keep=_CANCELS_KEPT, retry=5)
+        @osprotocol.task(name=CANCELLED, queue=OWN_QUEUE, keep=_CANCELS_KEPT, retry=5)
         async def announce(run_id: str) -> None:
             """Tell Celery's result backend and signals that the run of a task was cancelled."""
             with suppress(RunNotFoundError):
@@ -146,12 +148,15 @@ class Bridge:
         """Watch the database for what concerns Celery, until `aclose`. `resize` sets the number of threads."""
         if self._can_prefetch:
             self._tasks.prefetch = Prefetch(self.pool_size, resize)
+        pulse = self.celery.pulse
+        pulse.on_change = lambda: resize(0 if pulse.is_silent() else self.pool_size)
         self.celery.tell("announce_ready")
         self._client.set_result(client)
         cancels = Feed(self._on_cancel, "ended_after", _CANCELS_KEPT, status="cancelled")
         jobs: list[Callable[[Client], Awaitable[float]]] = [self._revocations.read, cancels.read, self._tidy]
         jobs += [partial(self._beat.ask, entry=entry, send=send) for entry, send in self._beat.custom]
         self._jobs = [asyncio.create_task(_repeat(partial(job, client))) for job in jobs]
+        self._jobs.append(asyncio.create_task(_repeat(pulse.check)))
 
     async def aclose(self) -> None:
         """End Celery's worker, after the client has closed."""

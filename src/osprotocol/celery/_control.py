@@ -1,4 +1,4 @@
-"""The sender's side of remote control: `ping` and `revoke`."""
+"""The sender's side of remote control: `ping`, `inspect` and `revoke`."""
 
 from __future__ import annotations
 
@@ -12,20 +12,24 @@ from kombu.utils import json
 
 from osprotocol import BlockingClient, blocking
 from osprotocol.celery._messages import FRESH_S, ID, OWN_QUEUE, REVOKE, label_for, readable, remote
+from osprotocol.celery._monitoring import INSPECTIONS, healthy_workers, inspect, node_of
 from osprotocol.errors import InvalidTransitionError
+from osprotocol.protocol.events import WorkerInfo
 
 
-def send(command: dict[str, Any]) -> list[dict[str, Any]]:
+def send(channel: Any, command: dict[str, Any]) -> list[dict[str, Any]]:
     """Carry out a command, and return the replies of the workers."""
     method = command["method"]
+    if method in INSPECTIONS:
+        return inspect(channel, method, command["arguments"], _addressed(command))
     if method in ("revoke", "terminate", "revoke_by_stamped_headers"):
         _revoke(command)
     elif method != "ping":
         raise NotImplementedError(
-            f"osprotocol.celery does not support the remote control command {method!r}, only ping and revoke; "
-            "use 'osp workers', 'osp list' or the console"
+            f"osprotocol.celery does not support the remote control command {method!r}, only revoke, ping, "
+            f"{', '.join(INSPECTIONS)}; use 'osp workers', 'osp list' or the console"
         )
-    nodes = _nodes(command) if command.get("reply_to") else []
+    nodes = map(node_of, _addressed(command)) if command.get("reply_to") else []
     return [{node: {"ok": "pong" if method == "ping" else _flagged(**command["arguments"])}} for node in nodes]
 
 
@@ -35,16 +39,14 @@ def _flagged(task_id: Any = None, headers: Any = None, terminate: bool = False, 
     return f"headers {headers} flagged as revoked{'' if terminate else ', but not terminated'}"
 
 
-def _nodes(command: dict[str, Any]) -> list[str]:
-    """Return the names of the healthy workers that a command is for."""
-    nodes = [
-        f"celery@{one.name.rpartition(':')[0]}"
-        for one in blocking(detached=True).workers()
-        if one.status == "alive" and OWN_QUEUE in one.queues and one.problem is None
-    ]
+def _addressed(command: dict[str, Any]) -> list[WorkerInfo]:
+    """Return the healthy workers that a command is for."""
+    workers = healthy_workers()
     if command["destination"]:
-        return [node for node in nodes if node in command["destination"]]
-    return [node for node in nodes if not command["matcher"] or match(node, command["pattern"], command["matcher"])]
+        return [worker for worker in workers if node_of(worker) in command["destination"]]
+    if command["matcher"]:
+        return [worker for worker in workers if match(node_of(worker), command["pattern"], command["matcher"])]
+    return workers
 
 
 def _revoke(command: dict[str, Any]) -> None:

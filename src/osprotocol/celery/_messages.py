@@ -20,10 +20,13 @@ KEY = "osp_key"
 OWN_QUEUE = "celery.bridge"
 """Every worker of the bridge serves this queue, and no other worker does."""
 REVOKE = "celery.revoke"
+CANCELLED = "celery.cancelled"
 FRESH_S = 0.05
 """A task begins only if its worker has read the revocations this recently."""
 BUSY, REQUEUED, THROTTLED, SKIPPED = "BUSY", "REQUEUED", "THROTTLED", "SKIPPED"
 """The outcomes of a delivery, besides the states of Celery, after which the message is delivered again."""
+INTERRUPTED = "INTERRUPTED"
+"""The outcome of a delivery whose process has ended during a shutdown. It is never stored."""
 _NAME_CHARACTERS = 128
 
 Hidden = Annotated[str, Field(json_schema_extra={"writeOnly": True})]
@@ -35,6 +38,11 @@ def name_for(name: str) -> str:
     if valid == name and len(name) <= _NAME_CHARACTERS:
         return name
     return f"{valid[: _NAME_CHARACTERS - 9]}-{crc32(name.encode(errors='replace')):08x}"
+
+
+def title_for(name: str) -> str:
+    """Return the template of a title that shows Celery's name as it is."""
+    return readable(name).replace("{", "{{").replace("}", "}}").strip() or name_for(name)
 
 
 def readable(text: object) -> str:
@@ -50,7 +58,7 @@ def label_for(task_id: object) -> str:
 @lru_cache(maxsize=4_096)
 def remote(name: str, keep: timedelta | float | None) -> Workflow[..., Any]:
     """Return what starts the runs of a task. It is not registered, so no worker in this process takes them."""
-    return Workflow(_signature, name=name, title=name, keep=keep)
+    return Workflow(_signature, name=name_for(name), title=title_for(name), keep=keep)
 
 
 async def _signature(ctx: Context, args: str, kwargs: str, message: Hidden) -> Any:

@@ -14,6 +14,8 @@ import sys
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from osprotocol.celery._pulse import Pulse
+from osprotocol.celery._settings import AUTOSCALE
 from osprotocol.errors import InvalidOptionError
 
 Outcome = dict[str, Any]
@@ -27,12 +29,14 @@ class Ready(NamedTuple):
 
     Attributes:
         tasks: by name, whether it has `acks_late`, and its rate limit per second or 0.
+        description: its answers to `inspect` that never change, by the name of the command.
     """
 
     pool_size: int
     queues: list[str]
     tasks: dict[str, tuple[bool, float]]
     can_prefetch: bool
+    description: dict[str, Any]
 
 
 class CeleryProcess:
@@ -40,7 +44,7 @@ class CeleryProcess:
 
     def __init__(self, arguments: list[str], url: str) -> None:
         self._socket, theirs = socket.socketpair()
-        variables = {name: value for name, value in os.environ.items() if name != "REMAP_SIGTERM"} | {"OSP_URL": url}
+        variables = {name: value for name, value in os.environ.items() if name != AUTOSCALE} | {"OSP_URL": url}
         program = f"import sys; sys.path[:] = {list(map(str, sys.path))!r}; {_PROGRAM}"
         with theirs:
             command = [sys.executable, "-c", program, str(theirs.fileno()), *arguments]
@@ -48,6 +52,7 @@ class CeleryProcess:
         self._numbers = itertools.count(1)
         self._outcomes: dict[int, asyncio.Future[Outcome]] = {}
         self._is_closing = False
+        self.pulse = Pulse()
 
     async def wait_until_ready(self) -> Ready:
         """Wait until it takes tasks."""
@@ -83,9 +88,10 @@ class CeleryProcess:
     async def _read(self) -> None:
         with suppress(EOFError, OSError):
             while True:
-                number, outcome = await self._receive()
-                if not (waiting := self._outcomes.pop(number)).done():
-                    waiting.set_result(outcome)
+                report = await self._receive()
+                self.pulse.hear()
+                if report:  # a beat is empty
+                    self._settle(*report)
         if not self._is_closing:
             # Nobody knows how far its tasks came, so they must be recovered as after any other crash.
             code = self._process.wait()
@@ -93,6 +99,10 @@ class CeleryProcess:
                 "Celery's worker has ended with code %d, so this worker ends too", code
             )
             os._exit(1)
+
+    def _settle(self, number: int, outcome: Outcome) -> None:
+        if not (waiting := self._outcomes.pop(number)).done():
+            waiting.set_result(outcome)
 
     async def close(self) -> None:
         """End it. Tasks that are still running have outlasted the grace period, and are killed."""

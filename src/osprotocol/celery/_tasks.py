@@ -11,11 +11,11 @@ from contextlib import suppress
 from typing import Any
 
 from celery import states
-from celery.exceptions import reraise
+from celery.exceptions import WorkerLostError, reraise
 
 import osprotocol
 from osprotocol import Client, Context, current_step
-from osprotocol.celery._messages import BUSY, REQUEUED, SKIPPED, THROTTLED, Hidden
+from osprotocol.celery._messages import BUSY, INTERRUPTED, REQUEUED, SKIPPED, THROTTLED, Hidden, name_for, title_for
 from osprotocol.celery._prefetch import Prefetch
 from osprotocol.celery._process import CeleryProcess, Outcome
 from osprotocol.errors import EngineError, InvalidTransitionError, RecordedTraceback
@@ -72,11 +72,12 @@ class Tasks:
         """Those that are defined."""
         return set(_deliveries)
 
-    def define(self, name: str, acks_late: bool = True, per_second: float = 0) -> None:
+    def define(self, celery_name: str, acks_late: bool = True, per_second: float = 0) -> None:
         """Define one."""
+        name, title = name_for(celery_name), title_for(celery_name)
         throttle = Throttle(per_second, time.time()) if per_second else None
         _deliveries[name] = functools.partial(self._deliver, acks_late, throttle)
-        defined = osprotocol.task(name=name, title=name, queue=self._queue, at_most_once=not acks_late)(deliver)
+        defined = osprotocol.task(name=name, title=title, queue=self._queue, at_most_once=not acks_late)(deliver)
         defined.function = _until_settled(defined.function)
 
     async def _deliver(self, acks_late: bool, throttle: Throttle | None, message: str, last: Outcome) -> Any:
@@ -90,6 +91,8 @@ class Tasks:
         else:
             is_redelivered = last.get("state") == REQUEUED or (acks_late and await _has_lost_worker(client, run_id))
             outcome = await self._celery.ask("deliver", message, is_redelivered)
+        if outcome["state"] == INTERRUPTED:  # raised during a shutdown, it leaves the step to the next worker
+            raise WorkerLostError(outcome["text"])
         if self.prefetch is not None:
             self.prefetch.count(has_begun=outcome["state"] != BUSY)
         if outcome["state"] == states.REVOKED:
@@ -122,9 +125,11 @@ async def _has_lost_worker(client: Client, run_id: str) -> bool:
         run = await client.get(run_id)
         if (last := run.snapshot.event) <= _FIRST_EVENTS:
             return False
+        claims = 0  # since the last outcome
         async for event in run.events():
-            if event.type == "run.recovered" or event.number >= last:
-                return event.type == "run.recovered"
+            claims = 0 if event.type == "step.completed" else claims + (event.type == "run.claimed")
+            if claims > 1 or event.number >= last:
+                return claims > 1
     return True
 
 

@@ -13,13 +13,15 @@ from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.queues import Served
-from osprotocol.cli.session import Session
+from osprotocol.cli.session import Session, embedded_engine_of
 from osprotocol.cli.target import importing, load_workflows, named_workflows
 from osprotocol.connect import target_of
 from osprotocol.workflow import known_queues, known_workflows
 
 if TYPE_CHECKING:
     from osprotocol.celery._bridge import Bridge
+    from osprotocol.cli.health import HealthServer
+    from osprotocol.client import Client
 
 CeleryApp = Annotated[
     str | None,
@@ -58,3 +60,21 @@ async def start_bridge(
     served = {*bridge.queues, *(() if queues else native & {DEFAULT_QUEUE})}
     names = sorted(one.name for one in known_workflows().values() if one.queue in served)
     return bridge, Served(sorted(served), names, [] if queues else sorted(native - served))
+
+
+async def attach_bridge(bridge: Bridge, client: Client, probes: HealthServer | None) -> None:
+    """Connect a bridge to the worker that has just started, whose health then includes Celery's."""
+    engine, pulse = embedded_engine_of(client), bridge.celery.pulse
+    if probes is not None:
+        probes.child_problem = pulse.problem
+    assert engine.router.membership is not None, "the client is a worker"
+    await engine.router.membership.add_celery(bridge.description, pulse.is_silent)
+    slots = engine.worker.threads.slots
+
+    def resize(size: int) -> None:
+        had_none = not slots.size
+        slots.resize(size)
+        if had_none:  # no running step may be left whose end would cause a search
+            engine.worker.claimer.on_ready()
+
+    bridge.follow(client, resize)

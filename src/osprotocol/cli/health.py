@@ -8,6 +8,7 @@ import json
 import logging
 import socket
 import threading
+from collections.abc import Callable
 from concurrent.futures import CancelledError
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
@@ -49,12 +50,16 @@ class HealthServer:
         host, port: where to listen; port 0 picks a free one.
         stalled_s: after how long a blocked event loop is a failure.
 
+    Attributes:
+        child_problem: returns why a process that the worker needs should be restarted, if it should.
+
     Raises:
         CommandError: it cannot listen there.
     """
 
     def __init__(self, host: str, port: int, stalled_s: float = limits.STALLED_WORKER_MS / 1_000) -> None:
         self._stalled_s = stalled_s
+        self.child_problem: Callable[[], str | None] = lambda: None
         self._loop = asyncio.get_running_loop()
         self._engine: EmbeddedEngine | None = None
         self._readiness = Readiness(_log)
@@ -92,7 +97,7 @@ class HealthServer:
         blocked_s = monotonic_s() - self._turned_at
         if self._engine is not None and blocked_s > self._stalled_s:
             return f"the event loop has been blocked for {blocked_s:.0f} s"
-        return None
+        return self.child_problem()
 
     def readiness_problem(self) -> str | None:
         """Return why the worker takes no runs now. The details of a database error go to the log only."""

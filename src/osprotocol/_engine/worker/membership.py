@@ -73,6 +73,8 @@ class Membership:
         self._leftover_parts = LeftoverParts(worker)
         self._obeyed: str | None = None
         self._stopped = False
+        self._celery: str | None = None
+        self._is_celery_silent: Callable[[], bool] = lambda: False
         worker.claimer.on_evicted = self._evicted
         worker.claimer.on_pauses_changed = self._obey_pauses
 
@@ -92,6 +94,8 @@ class Membership:
             transaction.execute("describe_worker", key, names, accepts)
             if self._worker.queues is not None:
                 transaction.execute("set_worker_queues", key, encode(sorted(self._worker.queues)))
+            if self._celery is not None:
+                transaction.execute("set_worker_celery", key, self._celery)
             transaction.execute("touch_worker", key, now, abandoned)
             self._unregister()
             self._store.liveness.register(key)  # before others can see the row and check its liveness
@@ -116,6 +120,12 @@ class Membership:
         reconsider(self._worker)
         wake_for_messages(self._worker)
         self._schedule_check()
+
+    async def add_celery(self, description: dict[str, Any], is_silent: Callable[[], bool]) -> None:
+        """Publish what Celery's worker says of itself. While that is silent, this worker sends no heartbeats."""
+        self._celery, self._is_celery_silent = encode(description), is_silent
+        self._write("set_worker_celery", self._celery)
+        await self._writer.drain()
 
     def _unregister(self) -> None:
         if self._registered is not None:
@@ -162,6 +172,8 @@ class Membership:
 
     def _beat(self) -> None:
         """Send a heartbeat from the event loop. When these stop, other processes report the worker as blocked."""
+        if self._is_celery_silent():
+            return
         now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
         pause_us = _HEARTBEAT_US if self._worker.attempts else limits.IDLE_HEARTBEAT_MS * US_PER_MS
         if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:

@@ -129,6 +129,9 @@ UPDATE workers SET workflows = ?2, accepts = ?3 WHERE key = ?1 AND status = 'ali
 -- name: set_worker_queues
 UPDATE workers SET queues = ?2 WHERE key = ?1;
 
+-- name: set_worker_celery
+UPDATE workers SET celery = ?2 WHERE key = ?1;
+
 -- name: stop_worker
 UPDATE workers SET seen_at = ?2, stopped_at = ?2 WHERE key = ?1 AND status = 'alive';
 

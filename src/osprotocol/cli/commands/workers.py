@@ -12,7 +12,7 @@ import typer
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.platform import check_embedded
-from osprotocol.cli.celery import CELERY_GRACE, CeleryApp, start_bridge
+from osprotocol.cli.celery import CELERY_GRACE, CeleryApp, attach_bridge, start_bridge
 from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -121,7 +121,7 @@ async def worker(
                 if probes is not None:
                     probes.watch(embedded_engine_of(client))
                 if bridge is not None:
-                    bridge.follow(client, embedded_engine_of(client).worker.threads.slots.resize)
+                    await attach_bridge(bridge, client, probes)
                 _announce(session, served, None if probes is None else probes.url, celery)
                 await interrupts.wait_for_stop(quiet=session.json)
                 if bridge is not None and interrupts.received is not None:
