@@ -240,8 +240,11 @@ def test_django_celery_beat_neither_stops_nor_repeats_from_redis_to_the_bridge_a
     deploy(site, is_old=False, scheduler="django")
     site.start()
     run_beat("on the bridge")
+    site.worker.stop()
     deploy(site, is_old=True)
     run_beat("back")
+    deploy(site, is_old=False, scheduler="external")
+    site.start()
     wait_until_drained(site)
     assert [mark.id for mark in site.notes("mark") if mark.id != "often"] == ["before", "on the bridge", "back"]
     assert not site.notes("sent", by="worker")

@@ -18,7 +18,7 @@ CODE = """
     @signals.celeryd_init.connect
     def init_sentry(**_):
         integrations = [CeleryIntegration(monitor_beat_tasks=True)]
-        sentry_sdk.init(transport=ToNotes, integrations=integrations, default_integrations=False)
+        sentry_sdk.init(transport=ToNotes(), integrations=integrations, default_integrations=False)
 
     @signals.beat_init.connect
     def only_in_beat(**_):

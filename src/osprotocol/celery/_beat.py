@@ -25,6 +25,10 @@ T = TypeVar("T")
 _log = logging.getLogger("osprotocol")
 _KEEP = timedelta(hours=1)
 _WAIT = "celery-wait"
+_LAST_AT = "celery-last-at"
+"""Keeps the keys of a custom entry's messages unique: if it is removed and comes back, its runs have the same IDs."""
+_FIRST = "first"
+"""The key of the run that sends nothing, and from which a custom entry counts."""
 
 
 def rule_of(when: Any) -> str | timedelta | None:
@@ -148,7 +152,8 @@ class Beat:
         async def send(is_due: bool = True) -> None:  # async, so that it needs no room in the pool
             """Send a periodic task of Celery."""
             if is_due:
-                key = current_step().idempotency_key
+                step = current_step()
+                key = step.idempotency_key + step.labels.get(_LAST_AT, "")
                 await _in_thread(lambda: self._send(entry, key))
 
         name = workflow_name(self._app, entry.name)
@@ -179,7 +184,7 @@ class Beat:
         """Start a run if a custom entry is due, and return when to ask again. Its last run says when it last was."""
         runs = (await client.runs(workflow=send.name, limit=1)).items
         if not runs:
-            await client.start(send.with_options(key="first"), False)
+            await client.start(send.with_options(key=_FIRST), False)
             return 0
         if runs[0].ended_at is None:
             return 0.1 if runs[0].started_at else 1
@@ -190,7 +195,8 @@ class Beat:
         is_due, named_s = await _in_thread(lambda: entry.schedule.is_due(last_at))
         wait_s = float(min(named_s or self._scheduler.max_interval, self._scheduler.max_interval))
         if is_due:  # other workers choose the same key
-            await client.start(send.with_options(key=f"after {runs[0].id}", labels={_WAIT: f"{wait_s:g}"}))
+            labels = {_WAIT: f"{wait_s:g}", _LAST_AT: f"{last_at.timestamp():.3f}"}
+            await client.start(send.with_options(key=f"after {runs[0].id}", labels=labels))
             await client.prune(older_than=_KEEP, workflow=send.name)
         return wait_s
 
@@ -215,7 +221,7 @@ class Beat:
 async def _forget_last_run(client: Client, name: str) -> None:
     """Delete the runs of a custom entry. If it came back, it would repeat what ``celery beat`` has sent meanwhile."""
     runs = (await client.runs(workflow=name, limit=1)).items
-    is_custom = any(run.queue == OWN_QUEUE and "schedule" not in run.labels for run in runs)
+    is_custom = any(_WAIT in run.labels or run.idempotency_key == _FIRST for run in runs)
     if is_custom:
         await client.cancel_many(workflow=name, status="pending", reason="removed from beat_schedule")
         await client.prune(older_than=0, workflow=name)
