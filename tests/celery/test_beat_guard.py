@@ -183,7 +183,8 @@ def start_old_worker(site):
 def pass_a_month(site, number, by):
     """Check that the last month's task is not repeated, and that the next one runs."""
     site.noted("asked", times=len(site.notes("asked")) + 3)
-    wait_for_more(site, "often", by, 1)
+    if by == "worker":  # before Celery 5.7, an entry that is asked in vain holds up the others in beat
+        wait_for_more(site, "often", by, 1)
     assert len(site.notes("sent", "monthly")) == number - 1
     site.evaluate("(FOLDER / f'month-{time.time()}').touch()")
     site.noted("mark", "monthly", times=number)

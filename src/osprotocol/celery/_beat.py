@@ -17,7 +17,7 @@ from celery.beat import ScheduleEntry, Scheduler, Service
 
 import osprotocol
 from osprotocol import Client, Task, current_step
-from osprotocol.celery._messages import KEY, OWN_QUEUE, name_for
+from osprotocol.celery._messages import KEY, OWN_QUEUE, name_for, title_for
 from osprotocol.celery._settings import django_apps, has_own_scheduler
 from osprotocol.errors import ScheduleNotFoundError
 
@@ -157,7 +157,7 @@ class Beat:
                 await _in_thread(lambda: self._send(entry, key))
 
         name = workflow_name(self._app, entry.name)
-        title = str(entry.name).replace("{", "{{").replace("}", "}}")
+        title = title_for(str(entry.name))
         rule = rule_of(entry.schedule)
         zone = entry.schedule.tz if isinstance(rule, str) else None
         keep = None if rule is None else _KEEP
