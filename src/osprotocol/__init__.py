@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from osprotocol._blocking import blocking, start
 from osprotocol._definition.hooks import around_step, on_start
 from osprotocol._definition.lifespans import lifespan
+from osprotocol._foundation.loggers import keep_enabled as _keep_enabled
 from osprotocol._foundation.version import __version__
 from osprotocol._run import Run
 from osprotocol._saga import Saga
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     from osprotocol.protocol.request import Approval, Delegation, Request, Response
     from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
 
+_keep_enabled(__name__)
 
 __all__ = [
     "Approval",

@@ -15,6 +15,7 @@ from typing import Any, TextIO
 
 from osprotocol._foundation.clock import US_PER_S, to_iso
 from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.loggers import keep_enabled
 from osprotocol._runtime.failures import printed
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.redaction import MASK, is_secret_field, redact_text
@@ -168,6 +169,7 @@ def log_as_json() -> ExitStack:
     warnings, handler = logging.getLogger("py.warnings"), logging.StreamHandler(stream)
     warnings.addHandler(handler)
     undo.callback(warnings.removeHandler, handler)
+    keep_enabled("py.warnings", "stderr")  # in the text format, these lines need no logger
     logging.captureWarnings(True)
     undo.callback(logging.captureWarnings, False)
     return undo
