@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._foundation.exit import CLEANUP_S, process_exit
 from osprotocol._foundation.platform import STOP_SIGNALS, at_fork
+from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
@@ -59,6 +60,7 @@ def _on_sigterm(number: int, frame: FrameType | None) -> None:
     engines = [one for one in _engines if one.worker.loop.is_running()]
     if not engines:
         _terminate()
+    note_interruption()  # now: a step may fail from the same signal before the loop begins the stop
     process_exit.is_ours = True
     process_exit.set_deadline(max(one.shutdown.grace_s for one in engines) + CLEANUP_S, _TERMINATED)
     asyncio.run_coroutine_threadsafe(_stop(engines), engines[0].worker.loop)

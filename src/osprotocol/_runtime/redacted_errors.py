@@ -48,7 +48,7 @@ failed_steps: WeakKeyDictionary[BaseException, FailedStep] = WeakKeyDictionary()
 def cause_of(error: BaseException) -> Cause:
     """Return what made a run fail. If the workflow only let a step's error through, it is what the step raised."""
     step, error_type = None, type(error).__name__
-    for one in _chain(error):
+    for one in chain_of(error):
         failed = failed_steps.get(one) if isinstance(one, RecordedTraceback) else None
         if failed is not None or isinstance(one, StepFailedError | StepTimedOutError):
             step = failed.name if failed is not None else vars(one).get("step")
@@ -56,11 +56,11 @@ def cause_of(error: BaseException) -> Cause:
             break
     recorded = error.__cause__ if "__osp_position__" in vars(error) else None
     copy = redacted_copy(recorded if isinstance(recorded, RecordedTraceback) and recorded in failed_steps else error)
-    places = [(frame.file, frame.line) for one in _chain(copy) for frame in _frames_in(one.__traceback__)[-1:]]
+    places = [(frame.file, frame.line) for one in chain_of(copy) for frame in _frames_in(one.__traceback__)[-1:]]
     return Cause(step, error_type, tuple(places), copy)
 
 
-def _chain(error: BaseException) -> Iterator[BaseException]:
+def chain_of(error: BaseException) -> Iterator[BaseException]:
     """Yield an exception, its members and its causes."""
     pending, seen = [error], set[int]()
     while pending and len(seen) < _MOST_ERRORS:

@@ -1,14 +1,25 @@
-"""Handles Ctrl-C, which a terminal also sends to the subprocesses of steps."""
+"""Handles Ctrl-C and SIGTERM, which a terminal or a platform also sends to the subprocesses of steps."""
 
 from __future__ import annotations
 
+import asyncio
+import signal
+from concurrent.futures import BrokenExecutor
+
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.redacted_errors import chain_of
+
+_STOP_NOTICE_S = 2.0
+"""How much later than a step's process the worker may learn of a signal that was sent to both."""
+_CHECK_EVERY_S = 0.05
+_TERMINATED = (-signal.SIGTERM, 128 + signal.SIGTERM)
+"""The second is the exit code of a shell whose command was terminated."""
 
 _is_interrupted = False
 
 
 def note_interruption(is_interrupted: bool = True) -> None:
-    """Note that this process received Ctrl-C and exits soon; with False, that its user chose to continue."""
+    """Note that this process received a signal and exits soon; with False, that its user chose to continue."""
     global _is_interrupted
     _is_interrupted = is_interrupted
 
@@ -16,3 +27,20 @@ def note_interruption(is_interrupted: bool = True) -> None:
 def is_worker_stopping(attempt: Attempt) -> bool:
     """Return whether the worker is stopping, so that a step may have failed only for that reason."""
     return _is_interrupted or not attempt.worker.accepts
+
+
+def may_come_from_sigterm(error: BaseException) -> bool:
+    """Return whether an error, or one of its causes, says that a subprocess was terminated."""
+    for cause in chain_of(error):
+        code = vars(cause).get("returncode")
+        if isinstance(cause, BrokenExecutor) or (isinstance(code, int) and code in _TERMINATED):
+            return True
+    return False
+
+
+async def wait_for_stop_notice(attempt: Attempt) -> None:
+    """Wait briefly to see whether the worker stops too. Then the try that a signal has ended does not count."""
+    for _ in range(round(_STOP_NOTICE_S / _CHECK_EVERY_S)):
+        if is_worker_stopping(attempt):
+            return
+        await asyncio.sleep(_CHECK_EVERY_S)

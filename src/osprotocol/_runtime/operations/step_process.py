@@ -10,6 +10,7 @@ from typing import Any
 from osprotocol._foundation.platform import STOP_SIGNALS
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
+from osprotocol._runtime.operations.interruption import wait_for_stop_notice
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.processes.calls import dump_call
@@ -17,8 +18,6 @@ from osprotocol._runtime.processes.exceptions import unpack_error
 from osprotocol._runtime.processes.process import Exit
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol.errors import StepCrashedError
-
-_STOP_NOTICE_S = 0.25
 
 
 async def execute_in_process(
@@ -66,8 +65,7 @@ async def execute_in_process(
 
 async def _crash(call: StepCall, end: Exit, has_begun: bool) -> StepCrashedError:
     if -end.code in STOP_SIGNALS:
-        # A service manager may signal all processes at once. If the worker stops too, the try does not count.
-        await asyncio.sleep(_STOP_NOTICE_S)
+        await wait_for_stop_notice(call.attempt)
     if end.code >= 0:
         reason = f"exited with code {end.code}"
     else:

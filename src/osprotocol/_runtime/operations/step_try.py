@@ -24,7 +24,7 @@ from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.abandoned_threads import report_thread
-from osprotocol._runtime.operations.interruption import is_worker_stopping
+from osprotocol._runtime.operations.interruption import is_worker_stopping, may_come_from_sigterm, wait_for_stop_notice
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_start import withdraw_start
@@ -183,7 +183,8 @@ class Try:
         except asyncio.CancelledError as error:
             self._raise_reason_of_cancel(step, error)
             raise
-        except Exception:
+        except Exception as error:
+            await self._wait_if_terminated(step, timer, error)
             self._on_error(step)
             raise
         finally:
@@ -252,6 +253,18 @@ class Try:
         if step.is_stopped:
             raise StoppedEarly from None
         raise RuntimeError(f"the step cancelled itself: {error}") from error
+
+    async def _wait_if_terminated(self, step: RunningStep, timer: _TryTimer | None, error: Exception) -> None:
+        """Delay the verdict on a try whose subprocess may have got a deploy's SIGTERM before the worker."""
+        if not may_come_from_sigterm(error) or self.ending(error) is Ending.CUT_OFF:
+            return
+        if timer is not None:
+            timer.cancel()
+        try:
+            await wait_for_stop_notice(self._call.attempt)
+        except asyncio.CancelledError as cancel:
+            self._raise_reason_of_cancel(step, cancel)
+            raise
 
     def _on_error(self, step: RunningStep) -> None:
         attempt, branch = self._call.attempt, self._call.branch

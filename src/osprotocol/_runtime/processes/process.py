@@ -84,6 +84,9 @@ class StepProcess:
             (self._requests, self._events, self._lifeline), passed = zip(*pairs, strict=True)
             self._requests.setblocking(False)
             flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
+            # The process inherits the mask, and so outlasts a SIGTERM that comes before it has a handler.
+            mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+            theirs.callback(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
             self._popen = subprocess.Popen(
                 [get_executable(), *flags, "-c", _BOOT, *map(str, passed), *_boot_path()],
                 stdin=subprocess.DEVNULL,
