@@ -1,6 +1,8 @@
 """A blocking start and a quick result on PostgreSQL need no other thread's help."""
 
 import asyncio
+import itertools
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
@@ -12,7 +14,8 @@ from osprotocol import blocking, connect, task
 from osprotocol._blocking import direct
 from osprotocol._blocking.call import Call
 from osprotocol._postgres.connection import Connection
-from osprotocol.errors import IdempotencyConflictError, RunFailedError, RunNotFoundError
+from osprotocol._postgres.pipeline import Pipeline
+from osprotocol.errors import IdempotencyConflictError, RunFailedError, RunNotFoundError, StepTimedOutError
 from tests.postgres import test_blocking
 
 url = test_blocking.url
@@ -110,6 +113,44 @@ def test_an_interrupt_reaches_the_caller_and_spoils_no_later_start(runs, monkeyp
     with pytest.raises(kind):
         osprotocol.start(share, 1)
     assert [osprotocol.start(share, 2)] == [run.id for run in runs.runs()]
+
+
+@pytest.mark.parametrize("error", [ValueError(), SystemExit(), StepTimedOutError("run", "step", 1)], ids=repr)
+def test_an_interrupt_of_any_statement_of_a_start_with_a_key_reaches_the_caller(runs, monkeypatch, error):
+    receive, script = Pipeline._receive, []
+
+    def interrupted(pipeline):
+        if threading.current_thread() is threading.main_thread() and script and script.pop(0):
+            raise error
+        return receive(pipeline)
+
+    monkeypatch.setattr(Pipeline, "_receive", interrupted)
+    for statement in itertools.count():
+        keyed, raised = share.with_options(key=str(statement)), None
+        script[:] = [False] * statement + [True]
+        try:
+            osprotocol.start(keyed, 1)
+        except type(error) as caught:
+            raised = caught
+        if script:
+            break
+        assert raised is error
+        osprotocol.start(keyed, 1)
+    assert len(list(runs.runs())) == statement + 1 > 1
+
+
+@pytest.mark.parametrize("statement", [b"SELECT 1", b"SELECT pg_sleep(600)"], ids=["quick", "hanging"])
+def test_an_interrupted_start_leaves_the_callers_connection_usable(runs, server, statement):
+    def interrupted(_):
+        del own.wait
+        own.pgconn.send_query(statement)
+        raise TimeoutError
+
+    with psycopg.connect(server.url, autocommit=True) as own:
+        own.wait = interrupted
+        with pytest.raises(TimeoutError):
+            osprotocol.start(share.with_options(connection=own), 1)
+        assert own.execute("SELECT 2").fetchone() == (2,)
 
 
 def test_a_timeout_holds_while_the_server_does_not_answer(runs, url, server, monkeypatch):

@@ -8,6 +8,7 @@ import concurrent.futures.thread
 import os
 import sys
 import threading
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import Context, copy_context
@@ -35,6 +36,7 @@ _PAUSE_S: Final = BUSY_MS / 1_000 + 5
 """How long a fork waits for the work in progress: longer than a commit waits for a locked file."""
 _CLOSE_S: Final = 5.0
 """How long the exit waits for the clients to close. Everything that a call has returned is stored before."""
+_RELEASE_EVERY_S: Final = 1.0
 
 
 class _Shared:
@@ -105,6 +107,25 @@ async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:
     return await value if isinstance(value, Awaitable) else value
 
 
+def _new_loop() -> asyncio.AbstractEventLoop:
+    """Return a loop that callers can wake without losing an alarm's `TimeoutError`: asyncio drops any `OSError`."""
+    loop = asyncio.new_event_loop()
+    wakeup = getattr(loop, "_csock", None)
+    if wakeup is None:
+        return loop  # uvloop is woken in C, where no handler runs
+
+    def wake() -> None:
+        try:
+            wakeup.send(b"\0")
+        except OSError as error:
+            is_needless = isinstance(error, BlockingIOError | ConnectionError) or wakeup.fileno() < 0  # full or closed
+            if not is_needless:
+                raise
+
+    vars(loop)["_write_to_self"] = wake
+    return loop
+
+
 class Background:
     """An event loop in a real thread that does not keep the process alive. Only that thread touches the clients.
 
@@ -120,6 +141,8 @@ class Background:
         self._unclosed: set[_Shared] = set()
         self._closing: set[asyncio.Task[None]] = set()
         self._errors = ErrorLog()
+        self._held_by_owner: dict[weakref.ref[Any], list[Any]] = {}
+        self._freed_owners: list[weakref.ref[Any]] = []
         self.brief_calls = 0
         self._is_ending, self._earlier_threads = False, set(sys._current_frames())
         ready, made = held_lock(), list[Any]()
@@ -132,7 +155,7 @@ class Background:
     def _work(self, ready: Any, made: list[Any]) -> None:
         self.thread = threading.get_ident()
         try:
-            made.append(asyncio.new_event_loop())  # here, because under gevent a selector belongs to its thread
+            made.append(_new_loop())  # here, because under gevent a selector belongs to its thread
         except Exception as error:  # noqa: BLE001 - it is raised in the caller
             made.append(error)
             return
@@ -166,6 +189,22 @@ class Background:
         """Return the way to an open database that the calling thread can take by itself, if there is one."""
         shared = self._shared_by_target.get(target)
         return None if shared is None or is_greenlet() or threading.get_ident() == self.thread else shared.direct
+
+    def keep(self, held: list[Any], owner: object) -> None:
+        """As `Route.keep`, but without a finalizer, in which Python would drop the exception of a signal handler."""
+        if not self._held_by_owner:
+            self.loop.call_later(_RELEASE_EVERY_S, self._release_regularly, context=Context())
+        self._held_by_owner[weakref.ref(owner, self._freed_owners.append)] = held
+        self._release()
+
+    def _release(self) -> None:
+        while self._freed_owners:
+            self._held_by_owner.pop(self._freed_owners.pop()).clear()
+
+    def _release_regularly(self) -> None:
+        self._release()
+        if self._held_by_owner:
+            self.loop.call_later(_RELEASE_EVERY_S, self._release_regularly)
 
     def _close_unused(self) -> None:
         for shared in self._unclosed.difference(self._shared_by_target.values()):

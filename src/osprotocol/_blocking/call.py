@@ -7,8 +7,8 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from contextvars import Context, ContextVar
+from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
 from osprotocol._blocking.forks import held_lock
@@ -74,15 +74,12 @@ class Call(Generic[T]):
             EngineClosedError: the loop has ended.
         """
         try:
-            self._loop.call_soon_threadsafe(self._begin, context=self._variables)
-        except RuntimeError:
-            raise EngineClosedError() from None
-        try:
+            if not call_soon(self._loop, self._begin, self._variables):
+                raise EngineClosedError()
             self._serve(patience_s)
         except BaseException:
             if not self._take_ticket():
-                with suppress(RuntimeError):  # the loop is closed
-                    self._loop.call_soon_threadsafe(self._cancel)
+                call_soon(self._loop, self._cancel)
             raise
         value, error = self._outcome.pop()
         if error is not None:
@@ -154,8 +151,7 @@ class Call(Generic[T]):
                     outcome, is_error = function(), False
                 except Exception as error:  # noqa: BLE001 - it is raised on the loop
                     outcome, is_error = error, True
-                with suppress(RuntimeError):  # the loop is closed, which the caller notices next
-                    self._loop.call_soon_threadsafe(settle, outcome, is_error)
+                call_soon(self._loop, partial(settle, outcome, is_error))  # the caller notices a closed loop next
 
         self._jobs.append(job)
         self._wakeup.set()
@@ -163,6 +159,17 @@ class Call(Generic[T]):
         if is_error:
             raise outcome
         return outcome
+
+
+def call_soon(loop: asyncio.AbstractEventLoop, function: Callable[[], None], variables: Context | None = None) -> bool:
+    """Have the loop of another thread call a function. Return False if that loop is closed."""
+    try:
+        loop.call_soon_threadsafe(function, context=variables)
+    except RuntimeError:
+        if loop.is_closed():
+            return False
+        raise  # from a signal handler
+    return True
 
 
 def reject_own_loop(thread: int | None, whose: str) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import weakref
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -17,6 +18,7 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
+from osprotocol._postgres.wakeup import CallerWakeup
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.large import LARGE_BYTES, large_value_in
@@ -42,9 +44,10 @@ class Started:
         self.id = state.id
         self.result: str | None = None
         self._store, self._state = store, state
-        self._changed = threading.Event() if is_new else None
+        self._changed = CallerWakeup() if is_new else None
         if self._changed is not None:
-            store.signal_by_run[state.key] = self._changed
+            # A callback written in Python, as that of a weak dictionary, would drop a signal handler's exception.
+            store.signal_by_run[state.key] = weakref.ref(self._changed, partial(store.signal_by_run.pop, state.key))
 
     async def attach(self, engine: Any, workflow: Workflow[..., T] | None) -> Execution[T] | None:
         """On the loop: return a handle that follows the run; None if the engine is not the one that started it."""
@@ -71,7 +74,6 @@ class Started:
         else:
             store.follow()
         while changed.wait(until - monotonic_s()):
-            changed.clear()
             event = store.on_idle_connection(partial(store.last_event, self._state.key, _QUICK_S))
             if event is not None and event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
                 self._state = self._state.but(status=event.status, ended_at=event.at, ready_at=None)

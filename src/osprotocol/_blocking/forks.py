@@ -32,36 +32,39 @@ def held_lock() -> Any:
 
 
 _entrance = unpatched("RLock")()
-_threads_inside: list[int] = []
+_thread_by_block: dict[object, int] = {}
 
 
 @contextmanager
 def no_fork() -> Iterator[None]:
     """Let no other thread fork during the block. Any number of threads may be in such a block."""
     thread = unpatched("get_ident")()
-    if thread in _threads_inside:  # a fork that holds the entrance is waiting for this thread
-        _threads_inside.append(thread)
-    else:
-        with _entrance:
-            _threads_inside.append(thread)
-    try:
+    block = object()
+    try:  # from here, because a signal handler may raise at any point
+        if thread in _thread_by_block.copy().values():  # a fork that holds the entrance is waiting for this thread
+            _thread_by_block[block] = thread
+        else:
+            with _entrance:
+                _thread_by_block[block] = thread
         yield
     finally:
-        _threads_inside.remove(thread)
+        _thread_by_block.pop(block, None)
 
 
 def _before_fork() -> None:
     _entrance.acquire()
     own, never = {unpatched("get_ident")()}, held_lock()
     for _ in range(_LOOKS):
-        if own.issuperset(_threads_inside):
+        if own.issuperset(_thread_by_block.copy().values()):
             return
         never.acquire(timeout=_LOOK_S)
 
 
 def _after_fork_in_child() -> None:
     _entrance._at_fork_reinit()
-    _threads_inside[:] = [thread for thread in _threads_inside if thread == unpatched("get_ident")()]
+    for block, thread in _thread_by_block.copy().items():
+        if thread != unpatched("get_ident")():
+            del _thread_by_block[block]
 
 
 at_fork(before=_before_fork, after_in_parent=_entrance.release, after_in_child=_after_fork_in_child)

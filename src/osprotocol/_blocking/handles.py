@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
-import os
 from collections.abc import Callable, Iterator
 from contextvars import copy_context
 from datetime import timedelta
@@ -14,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.mirror import Mirror, mirrored
 from osprotocol._blocking.mirrors import ExecutionMirror, RequestMirror, ScheduleMirror
-from osprotocol._blocking.routes import Route, drop_on_loop
+from osprotocol._blocking.routes import Route
 from osprotocol._client.caller import current_caller
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.pagination import Listing
@@ -48,7 +46,6 @@ class BlockingExecution(ExecutionMirror[R_co]):
         self._started: tuple[Direct, Started] | None = None
         self._error: Exception | None = None
         self._held: list[Execution[R_co]] = []
-        self._home: tuple[int, asyncio.AbstractEventLoop] | None = None
 
     @staticmethod
     def _of(execution: Execution[T], route: Route) -> BlockingExecution[T]:
@@ -58,11 +55,9 @@ class BlockingExecution(ExecutionMirror[R_co]):
         return handle
 
     def _hold(self, execution: Execution[Any]) -> None:
-        self._held, self._home, self._is_committed = [execution], (os.getpid(), asyncio.get_running_loop()), True
-
-    def __del__(self, process: Callable[[], int] = os.getpid, drop: Callable[..., None] = drop_on_loop) -> None:
-        if self._home is not None and self._home[0] == process():
-            drop(self._home[1], self._held)
+        self._held.clear()
+        self._held, self._is_committed = [execution], True
+        self._way.keep(self._held, self)
 
     @property
     def _route(self) -> Route:

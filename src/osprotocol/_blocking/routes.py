@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import threading
+import weakref
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from osprotocol._blocking.background import background, leaving_nothing
-from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
+from osprotocol._blocking.call import Call, LoopBlockedError, call_soon, reject_own_loop
 from osprotocol._blocking.forks import no_fork
 from osprotocol._client.current import Connected, Target, callback_by_thread, connected
 from osprotocol._foundation.platform import is_uwsgi_master
@@ -65,6 +67,10 @@ class Route(ABC):
         """Return what spares a start or a result the way through the loop, if anything does."""
         return None
 
+    def keep(self, held: list[Any], owner: object) -> None:
+        """On the loop: empty a list there once its owner is freed. Its items then unregister, as only the loop may."""
+        weakref.finalize(owner, _drop_on_loop, os.getpid(), asyncio.get_running_loop(), held).atexit = False
+
 
 @dataclass(frozen=True)
 class OwnRoute(Route):
@@ -74,6 +80,9 @@ class OwnRoute(Route):
 
     def client(self) -> AbstractAsyncContextManager[Client]:
         return background().client(self.target)
+
+    def keep(self, held: list[Any], owner: object) -> None:
+        background().keep(held, owner)
 
     def direct(self) -> Direct | None:
         reject_workflow_code()
@@ -170,7 +179,6 @@ def reject_workflow_code() -> None:
         raise own.misused(BlockingCallError("in workflow code, because every replay would repeat the call", advice))
 
 
-def drop_on_loop(loop: Any, box: list[Any]) -> None:
-    """Empty a list on a loop. What it holds unregisters itself when it is freed, which only the loop may do."""
-    with suppress(RuntimeError):  # the loop is closed
-        loop.call_soon_threadsafe(box.clear, context=Context())
+def _drop_on_loop(process: int, loop: asyncio.AbstractEventLoop, held: list[Any]) -> None:
+    if process == os.getpid():
+        call_soon(loop, held.clear, Context())

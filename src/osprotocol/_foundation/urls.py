@@ -46,7 +46,7 @@ def without_line_end(address: str) -> str:
     trimmed = address.rstrip("\r\n")
     if trimmed == address or is_server(address) or is_postgres(address):
         return trimmed
-    if not os.path.exists(path := path_of(address)):
+    if not _exists(path := path_of(address)):
         return trimmed
     _warn_of_line_end(path)
     return address
@@ -106,7 +106,7 @@ def path_of(address: str) -> str:
         problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
         raise InvalidOptionError("url", f"{problem}; {_FORMS}")
     path = address.removeprefix("sqlite:")
-    if os.path.exists(path):
+    if _exists(path):
         return path
     if may_have_password(path) or _KEYWORDS.search(path):
         raise InvalidOptionError("url", f"looks like a connection string, but is not a URL; {_FORMS}")
@@ -115,10 +115,15 @@ def path_of(address: str) -> str:
     return _expanded(path)
 
 
+def _exists(path: str) -> bool:
+    """As `os.path.exists`, which would swallow the `TimeoutError` of an alarm during a blocking call."""
+    return "\0" not in path and os.access(path, os.F_OK)
+
+
 def _expanded(path: str) -> str:
     """Return a path, unless a file or folder would be made that is named like a variable."""
     rest, name = path.rstrip("/"), path
-    while name and not os.path.exists(rest):
+    while name and not _exists(rest):
         rest, name = os.path.split(rest)
         if _VARIABLE.search(name):
             raise InvalidOptionError("url", f"{name!r:.60} looks like a variable that was not expanded; {_FORMS}")

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import inspect
 import json
-from collections.abc import Awaitable, Callable, Mapping
+import select
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 import psycopg
+from psycopg.pq import TransactionStatus
 from psycopg.rows import tuple_row
 
 from osprotocol._client.caller import waiting_caller
@@ -25,6 +28,8 @@ from osprotocol.errors import InvalidOptionError
 
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
+_FINISH_S = 1.0
+"""How long an interrupted statement has to finish, and then to be cancelled."""
 
 Query = Callable[[str, Mapping[str, str]], Awaitable[Any]]
 """Runs a query of `start.sql`, and returns its first value."""
@@ -74,7 +79,8 @@ def _is_from(package: str, connection: Any) -> bool:
 
 def _on_psycopg(connection: psycopg.Connection, sql: str, values: Mapping[str, str]) -> Any:
     # Our own cursor: the connection's default may return other row types, or take other placeholders.
-    return _first(psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, values).fetchone())
+    with _kept_usable(connection):
+        return _first(psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, values).fetchone())
 
 
 async def _on_async_psycopg(connection: psycopg.AsyncConnection, sql: str, values: Mapping[str, str]) -> Any:
@@ -94,9 +100,45 @@ def _on_sqlalchemy(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
 
 def _on_django(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
     """Use Django's cursor, which works with psycopg2 as well."""
-    with connection.cursor() as cursor:
+    with connection.cursor() as cursor, _kept_usable(connection.connection):
         cursor.execute(sql, values)
         return _first(cursor.fetchone())
+
+
+@contextmanager
+def _kept_usable(connection: object) -> Iterator[None]:
+    """End a statement that a signal handler interrupts. psycopg 3 would reject all later ones, except after Ctrl-C."""
+    try:
+        yield
+    except BaseException:
+        if isinstance(connection, psycopg.Connection) and not connection.pgconn.pipeline_status:
+            _end_statement(connection)
+        raise
+
+
+def _end_statement(connection: psycopg.Connection) -> None:
+    try:
+        if _discard_results(connection.pgconn):  # first, because a cancel fails the caller's transaction
+            return
+        connection.cancel_safe(timeout=_FINISH_S)
+        if not _discard_results(connection.pgconn):
+            connection.close()
+    except psycopg.Error:  # the caller must get the handler's exception, and its next statement reports the loss
+        connection.close()
+
+
+def _discard_results(wire: psycopg.pq.abc.PGconn) -> bool:
+    """Read until the connection is free. Return False if the server is silent for too long."""
+    while wire.transaction_status == TransactionStatus.ACTIVE:
+        if not wire.is_busy():
+            wire.get_result()
+            continue
+        waiting = select.poll()
+        waiting.register(wire.socket, select.POLLIN | (select.POLLOUT if wire.flush() else 0))
+        if not waiting.poll(1_000 * _FINISH_S):
+            return False
+        wire.consume_input()
+    return True
 
 
 def _first(row: tuple[Any, ...] | None) -> Any:

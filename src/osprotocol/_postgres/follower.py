@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
+import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from itertools import chain
 from typing import Any, Final, NamedTuple
-from weakref import WeakValueDictionary
 
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._postgres.arrays import numbers
@@ -17,6 +17,7 @@ from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reader import with_requests
 from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.transaction import PostgresTransaction
+from osprotocol._postgres.wakeup import CallerWakeup
 from osprotocol._postgres.watermark import Horizon, Watermark
 from osprotocol._store.interface import Interest
 from osprotocol._store.reader import Need
@@ -68,7 +69,7 @@ class Follower(ABC):
         self.owned: dict[int, RunState] = {}
         self.owner: int | None = None
         self.interest = Interest()
-        self.signal_by_run = WeakValueDictionary[int, threading.Event]()
+        self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
         self.has_external_commits = True
         self.ready = 0
         self.due_at: int | None = None
@@ -133,7 +134,8 @@ class Follower(ABC):
         if not self.signal_by_run:
             return
         for key in runs:
-            if (signal := self.signal_by_run.get(key)) is not None:
+            reference = self.signal_by_run.get(key)
+            if reference is not None and (signal := reference()) is not None:
                 signal.set()
 
     def _last_seen(self, runs: set[int], first_by_run: dict[int, int]) -> dict[int, int]:
@@ -186,7 +188,7 @@ class Follower(ABC):
         """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
         if self._has_rested and self.owner is None:
             self._skip_journal(connection)
-            for signal in filter(None, (one() for one in self.signal_by_run.valuerefs())):
+            for signal in filter(None, (reference() for reference in self.signal_by_run.copy().values())):
                 signal.set()
         else:
             self.watermark.advance(connection)

@@ -40,6 +40,7 @@ from osprotocol._postgres.write_connections import WriteConnections
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TURNS_S: Final = 1.0
@@ -212,7 +213,7 @@ class Store(Follower):
                     connection = self._writers.take()
                 current = self._begin_try(connection, group.operations, precautions)
                 try:
-                    committed = self._decide_and_write(connection, current, precautions)
+                    committed = self._decide_and_write(connection, current, precautions, is_alone=is_alone)
                 except WrongAssumptionError:
                     precautions.may_assume = False
                 except (OutdatedError, psycopg.Error) as error:
@@ -241,13 +242,18 @@ class Store(Follower):
         transaction.takes_turn = begun_at_s < self._takes_turns_until_s
         return _Try(transaction, operations, begun_at_s)
 
-    def _decide_and_write(self, connection: Connection, current: _Try, precautions: _Precautions) -> _Committed:
+    def _decide_and_write(
+        self, connection: Connection, current: _Try, precautions: _Precautions, *, is_alone: bool
+    ) -> _Committed:
         """Run the operations and commit them, unless an earlier try turns out to be committed."""
         transaction = current.transaction
         connection.keep_plans()
         if precautions.timeouts:
             connection.begin(precautions.timeouts)
         transaction.run_all(current.operations)
+        error = current.operations[0].error if is_alone else None
+        if error is not None and is_interrupt(error):
+            raise error  # it may have cost the connection, and another try would forget it
         self.after(transaction)
         committed = next((sent for sent in precautions.doubtful if sent.transaction.is_in(connection)), None)
         if committed is not None:

@@ -1,10 +1,30 @@
-"""`Wakeup`: wakes a thread or an event loop that waits for its descriptor."""
+"""Wakes a thread or an event loop that waits."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 import threading
+from queue import Empty, SimpleQueue
+
+
+class CallerWakeup:
+    """Wakes a blocking caller. Its signal handler may raise, which can leave a `threading.Event` locked for good."""
+
+    def __init__(self) -> None:
+        self._tokens = SimpleQueue[bool]()
+
+    def set(self) -> None:
+        """End the current wait, or the next. From any thread."""
+        if self._tokens.empty():
+            self._tokens.put(True)
+
+    def wait(self, seconds: float) -> bool:
+        """Return whether it is set in time, and clear it."""
+        try:
+            return self._tokens.get(timeout=max(seconds, 0))
+        except Empty:
+            return False
 
 
 class Wakeup:

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._values.redaction import MASK, redact_text
-from osprotocol.errors import CorruptDatabaseError, EngineClosedError, EngineError, OSProtocolError
+from osprotocol.errors import CorruptDatabaseError, EngineClosedError, EngineError, OSProtocolError, StepTimedOutError
 
 _QUIET_S = 600.0
 """A cause that has not occurred for this long is logged again when it returns."""
@@ -75,6 +75,12 @@ class ErrorLog:
 def is_refusal(error: BaseException) -> bool:
     """Whether an error is an ordinary answer, such as that a run has ended meanwhile, and no fault."""
     return isinstance(error, OSProtocolError) and not isinstance(error, EngineError)
+
+
+def is_interrupt(error: BaseException) -> bool:
+    """Whether no start fails with such an error, so that it is taken for that of the caller's signal handler."""
+    is_soft_limit = isinstance(error, StepTimedOutError)  # from our own handler, in a step process
+    return is_soft_limit or not isinstance(error, OSProtocolError)
 
 
 def is_outage(error: BaseException) -> bool:

@@ -23,6 +23,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import derived_id, random_uuid
+from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.client import Client
 from osprotocol.django.isolation import keep_tests_away
 from osprotocol.errors import IdempotencyConflictError, RunNotFoundError
@@ -165,7 +166,20 @@ def _register(connection: Any, callback: AfterCommit) -> None:
     place = len(hooks)  # `captureOnCommitCallbacks` needs the earlier ones to keep their places
     if not _is_in_test(connection):
         place = bisect_left(hooks, True, key=lambda one: not isinstance(one[1], AfterCommit))
+        if place == len(hooks) or not isinstance(hooks[place][1], _HeldInterrupt):
+            hooks.insert(place, (set(), _HeldInterrupt(), False))
+        callback.held = hooks[place][1]
     hooks.insert(place, (_EarlierSavepoints(connection), *hook))
+
+
+class _HeldInterrupt:
+    """The callback after the starts of a transaction. It raises what a signal handler has raised during them."""
+
+    error: BaseException | None = None
+
+    def __call__(self) -> None:
+        if self.error is not None:
+            raise self.error
 
 
 class _EarlierSavepoints:
@@ -218,34 +232,58 @@ class _Waiting:
         self._starts = starts
         self._handles = handles
         self._aliases = aliases
+        self._is_settled = False
         self._variables = copy_context()  # they say who starts the runs
 
     def on_commit(self, alias: str) -> None:
-        if alias not in self._aliases:
-            return
-        self._aliases.remove(alias)
-        if self._aliases:
+        self._aliases.discard(alias)
+        if self._aliases or self._is_settled:
             return
         try:
             stored = self._variables.run(self._starts.store)
-        except Exception as error:  # noqa: BLE001 - it is logged, and the handles raise it
-            # Raising would make Django skip the later callbacks, and with them the other starts of the transaction.
-            name, ids = self._starts.runs[0].workflow.name, ", ".join(handle.id for handle in self._handles[:5])
-            _log.exception("the transaction is committed, but run %s of workflow %r was not started", ids, name)
-            for handle in self._handles:
-                handle._error = error
+        except Exception as error:
+            if is_interrupt(error):
+                raise
+            self.fail(error)
         else:
             for handle, found in zip(self._handles, stored, strict=True):
                 handle._id, handle._is_committed = found.id, True  # ``when_full="join"`` may have found another run
+            self._is_settled = True
+
+    def fail(self, error: Exception) -> None:
+        """Log that the runs are not stored, and let their handles raise the error."""
+        self._is_settled = True
+        name, ids = self._starts.runs[0].workflow.name, ", ".join(handle.id for handle in self._handles[:5])
+        _log.error("the transaction is committed, but run %s of workflow %r was not started", ids, name, exc_info=error)
+        for handle in self._handles:
+            handle._error = error
 
 
 class AfterCommit:
-    """The callback that Django gets. A second call has no effect."""
+    """The callback that Django gets. A second call has no effect.
+
+    It raises nothing, or Django would skip the later callbacks, and with them the other starts of the transaction.
+
+    Attributes:
+        held: takes the exception of a signal handler. None in a test's transaction, where that is raised at once.
+    """
 
     def __init__(self, waiting: _Waiting, alias: str) -> None:
         self.waiting = waiting
+        self.held: _HeldInterrupt | None = None
         self._alias = alias
 
     def __call__(self) -> None:
         """Store the runs, unless they wait for another database too."""
-        self.waiting.on_commit(self._alias)
+        try:
+            self.waiting.on_commit(self._alias)
+        except BaseException as interrupt:
+            try:
+                self.waiting.on_commit(self._alias)  # the rows are committed, and the keys prevent second runs
+            except Exception as error:  # noqa: BLE001 - it is logged, and the handles raise it
+                self.waiting.fail(error)
+                if type(error) is type(interrupt):
+                    return  # the start itself fails that way
+            if self.held is None:
+                raise
+            self.held.error = interrupt

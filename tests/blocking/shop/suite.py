@@ -11,6 +11,7 @@ from django.db import connection, connections, transaction
 import osprotocol
 from osprotocol import Limit, Retry, blocking
 from osprotocol._blocking.background import close_clients
+from osprotocol._blocking.starts import Starts
 from osprotocol.errors import (
     IdempotencyConflictError,
     InvalidOptionError,
@@ -130,7 +131,7 @@ def test_a_run_exists_from_the_commit_on(place, given):
         run = runs.start(pack.with_options(connection=given), 1)
         many = runs.start_many(pack.with_options(key="many", connection=given), [2, 3])
         assert (ids(), run.status) == (set(), "pending")
-        assert len(connection.run_on_commit) == (0 if place == "same" else 2)
+        assert len(connection.run_on_commit) == (0 if place == "same" else 3)  # the last raises an interrupt
         for use in (run.result, run.cancel, lambda: run.snapshot):
             with pytest.raises(UncommittedRunError):
                 use()
@@ -241,6 +242,22 @@ def test_a_start_that_joins_a_run_has_its_id_after_the_commit(place):
     with transaction.atomic():
         second = runs.start(limited, 2)
     assert ids() == {first} == {second.id}
+
+
+@really_commits
+@pytest.mark.parametrize("kind", [TimeoutError, SystemExit])
+def test_an_interrupt_after_the_commit_is_raised_and_loses_no_start(settings, tmp_path, monkeypatch, kind):
+    settings.OSP_URL = str(tmp_path / "runs.db")
+    store = Starts.store
+
+    def interrupted(_):
+        monkeypatch.setattr(Starts, "store", store)
+        raise kind
+
+    monkeypatch.setattr(Starts, "store", interrupted)
+    with pytest.raises(kind), transaction.atomic():
+        started = {osprotocol.start(pack, 1), osprotocol.start(pack, 2)}
+    assert ids() == started
 
 
 @really_commits
