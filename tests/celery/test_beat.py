@@ -38,6 +38,9 @@ CODE = """
     def add_schedules(sender, **_):
         sender.add_periodic_task(1.0, mark.s("added"), name="Added: every second")
 """
+WITHOUT_CUSTOM = """
+    del app.conf.beat_schedule["custom"]
+"""
 QUEUES = {name: {"routing_key": name} for name in ("celery", "reports")}
 DATABASE = "db+sqlite:///results.db?timeout=200"
 
@@ -71,8 +74,13 @@ BACKFILL = """
 
 
 @pytest.fixture
-def site(shared_site):
-    site = shared_site(code=CODE, task_queues=QUEUES)
+def site(shared_site, broker):
+    # In Celery's own beat before 5.7, a custom schedule that is not due holds up all other entries.
+    return with_two_workers(shared_site, CODE + WITHOUT_CUSTOM * (broker == "reference"))
+
+
+def with_two_workers(shared_site, code):
+    site = shared_site(code=code, task_queues=QUEUES)
     if len(site.notes("worker_ready")) == 1:
         site.start_beat()
         site.start()
@@ -93,7 +101,8 @@ def test_a_periodic_task_is_added_by_a_call(site):
     site.noted("mark", "added", times=2)
 
 
-def test_a_schedule_of_the_applications_own_class_decides_when_it_is_due(site):
+def test_a_schedule_of_the_applications_own_class_decides_when_it_is_due(shared_site):
+    site = with_two_workers(shared_site, CODE)
     site.noted("asked", times=2)
     assert not site.notes("mark", "custom")
     (site.folder / "work").touch()

@@ -43,13 +43,20 @@ def test_a_revoked_task_does_not_run_at_its_eta(site):
     assert_discarded(site, id)
 
 
+def skip_if_reported_only_when_due(site):
+    if site.url is None and site.version < (5, 6):
+        pytest.skip("before 5.6, Celery's own worker reports a revoked task only at its ETA")
+
+
 def test_a_delayed_task_is_reported_as_revoked_long_before_its_eta(site):
+    skip_if_reported_only_when_due(site)
     id = site.send("echo", countdown=86_400)
     site.evaluate("app.AsyncResult(id).revoke()", id=id)
     assert site.outcome(id).state == "REVOKED"
 
 
 def test_a_waiting_retry_is_revoked(site):
+    skip_if_reported_only_when_due(site)
     id = site.send("flaky.s(1, countdown=86_400)")
     site.noted("task_postrun", id)
     revoke(site, id)

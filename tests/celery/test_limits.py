@@ -59,7 +59,8 @@ def test_an_unacknowledged_timeout_runs_again_since_celery_5_5(site):
 def test_a_rate_limit_spaces_tasks(site):
     ids = site.evaluate("[throttled.delay().id for _ in range(4)]")
     sent_at = site.noted("before_task_publish", ids[0]).at
-    assert max(site.noted("task_prerun", id).at for id in ids) - sent_at >= 0.74
+    least_s = 0.74 if site.version >= (5, 7) else 0.49  # an earlier Kombu lets two tasks begin at once after a rest
+    assert max(site.noted("task_prerun", id).at for id in ids) - sent_at >= least_s
 
 
 def test_rate_limited_tasks_do_not_hold_up_others(site):
