@@ -3,6 +3,8 @@
 import os
 import signal
 
+import pytest
+
 from tests.celery.conftest import bridge_only
 from tests.celery.site import PATIENCE_S
 
