@@ -27,7 +27,7 @@ def gate(name):
 
 
 @step
-def note(what: str) -> None:
+async def note(what: str) -> None:  # `settle` would not wait for a thread on a busy machine
     done.append(what)
 
 
