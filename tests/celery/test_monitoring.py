@@ -112,6 +112,10 @@ def test_an_active_task_has_its_name_arguments_and_start(shared_site):
     assert (task["delivery_info"]["routing_key"], before - 1 < task["time_start"] < time.time()) == ("Büro 1", True)
 
 
+def test_an_active_task_may_have_large_arguments(site):
+    assert active(site, site.hold("hold.s('x' * 200_000)"))["args"] == ["x" * 200_000]
+
+
 def test_a_safe_list_of_active_tasks_hides_what_the_log_hides(site):
     id = site.hold("hold.s('hunter2')", argsrepr="(***)")
     assert active(site, id, safe=True)["args"] == "(***)"

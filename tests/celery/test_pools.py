@@ -70,7 +70,6 @@ def test_autoscaling_is_named_and_the_pool_has_its_maximum(new_site):
 
 
 SPAWNED = {
-    "environment": {"FORKED_BY_MULTIPROCESSING": "1"},  # older versions need it for any spawned pool
     "code": """
         import billiard
 

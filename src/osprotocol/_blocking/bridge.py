@@ -3,32 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from contextlib import suppress
+from functools import partial
+from typing import Any, TypeVar
 
 from osprotocol._blocking.routes import current_route
 from osprotocol._client.current import default_address
 from osprotocol._client.engine_access import engine_of
-from osprotocol._foundation.clock import US_PER_S
+from osprotocol._engine.views.bridge import ExecutingRun, WorkerRecord, count_waiting, read_executing, read_workers
 from osprotocol._store.interface import Reader
-from osprotocol._values.json import decode
 from osprotocol.client import Client
-from osprotocol.errors import NotSupportedError
+from osprotocol.errors import NotSupportedError, RunNotFoundError
 
-_Rows = list[tuple[Any, ...]]
+__all__ = [
+    "ExecutingRun",
+    "WorkerRecord",
+    "executing_runs",
+    "has_address",
+    "input_of",
+    "waiting_runs",
+    "worker_records",
+]
 
-
-class WorkerRecord(NamedTuple):
-    """A running worker. `celery` is what Celery's worker has said of itself, if anything."""
-
-    celery: dict[str, Any] | None
-    is_stopping: bool
-
-
-class ExecutingRun(NamedTuple):
-    """A run that a worker executes, with the Unix time of its last change."""
-
-    arguments: dict[str, Any]
-    since: float
+T = TypeVar("T")
 
 
 def has_address() -> bool:
@@ -38,25 +35,35 @@ def has_address() -> bool:
 
 def worker_records() -> dict[str, WorkerRecord]:
     """Return the running workers by their IDs."""
-    rows = _read(lambda reader, _: reader.rows("celery_of_workers"))
-    return {id: WorkerRecord(celery and decode(celery), stopped_at is not None) for id, celery, stopped_at in rows}
+    return _read(lambda reader, _: read_workers(reader))
 
 
 def executing_runs(worker_id: str, label: str) -> list[ExecutingRun]:
-    """Return a worker's runs that have a label of this name, and whose start chose a queue."""
-    rows = _read(lambda reader, _: reader.rows("executing_inputs", (worker_id,)))
-    return [ExecutingRun(decode(text), at / US_PER_S) for labels, at, text in rows if label in decode(labels)]
+    """Return what `read_executing` does, also with large arguments."""
+    runs = []
+    for run in _read(lambda reader, _: read_executing(reader, worker_id, label)):
+        with suppress(RunNotFoundError):  # it has ended and was deleted meanwhile
+            arguments = run.arguments or current_route(is_detached=True).call(partial(input_of, run_id=run.id))
+            runs.append(run._replace(arguments=arguments))
+    return runs
 
 
 def waiting_runs(queue: str) -> dict[str, int]:
-    """Count by workflow the runs that wait in a queue, but not for their start time or for a person."""
-    return dict(_read(lambda reader, now: reader.rows("waiting_in_queue", (queue, now))))
+    """Return what `count_waiting` does now."""
+    return _read(lambda reader, now: count_waiting(reader, queue, now))
 
 
-def _read(query: Callable[[Reader, int], _Rows]) -> _Rows:
+async def input_of(client: Client, run_id: str) -> Any:
+    """Return the arguments of a run by their names."""
+    run = await client.get(run_id)
+    created = await anext(run.events())
+    return await run.read_value(created.large) if created.large else created.data["input"]
+
+
+def _read(query: Callable[[Reader, int], T]) -> T:
     from osprotocol._engine.engine import EmbeddedEngine
 
-    async def read(client: Client) -> _Rows:
+    async def read(client: Client) -> T:
         engine = engine_of(client)
         if not isinstance(engine, EmbeddedEngine):
             raise NotSupportedError("the Celery bridge", "http", "set OSP_URL to the server's database")

@@ -18,6 +18,7 @@ from celery.worker.state import REVOKE_EXPIRES
 
 import osprotocol
 from osprotocol import Client, RunSnapshot
+from osprotocol._blocking.bridge import input_of
 from osprotocol.celery._beat import Beat, close_connections, served_workflows
 from osprotocol.celery._messages import CANCELLED, FRESH_S, ID, OWN_QUEUE, REVOKE, Hidden, name_for
 from osprotocol.celery._prefetch import Prefetch
@@ -174,9 +175,8 @@ class Bridge:
         return await asyncio.shield(self._client)  # steps begin while the client is still connecting
 
     async def _message_of(self, run_id: str) -> str:
-        run = await (await self._connected()).get(run_id)
-        created = await anext(run.events())
-        return str((await run.read_value(created.large) if created.large else created.data["input"])["message"])
+        arguments = await input_of(await self._connected(), run_id)
+        return str(arguments["message"])
 
     async def _on_revocation(self, run: RunSnapshot) -> None:
         self.celery.tell("control", await self._message_of(run.id))

@@ -33,6 +33,7 @@ def prepare_spawned_pool(worker: Any, url: str) -> None:
     methods = {billiard.get_start_method(), getattr(worker, "pool_start_method", "fork")}
     if methods == {"fork"} or not issubclass(kind, prefork.TaskPool):
         return
+    os.environ["FORKED_BY_MULTIPROCESSING"] = "1"  # as Celery 5.7 does; without it, older ones fail every task
 
     def new_pool(initializer: Callable[..., None], proc_alive_timeout: float, **options: Any) -> Any:
         ours = partial(_initialize, url, initializer)

@@ -79,12 +79,12 @@ SELECT min(id), workflow, count(*), min(opened_at) FROM (
   FROM requests q WHERE status = 'open' AND kind IN ('approval', 'input')
 ) AS asked GROUP BY workflow, kind, approvers, required, threshold, rules, responses, at_sign ORDER BY 3 DESC, 4 LIMIT ?;
 
--- What the Celery bridge answers to monitors: see _blocking/bridge.py.
+-- What the Celery bridge answers to monitors: see views/bridge.py.
 -- name: celery_of_workers
 SELECT id, celery, stopped_at FROM workers WHERE status = 'alive';
 
 -- name: executing_inputs
-SELECT r.labels, r.updated_at, (SELECT value FROM journal WHERE run = r.key AND number = 1)
+SELECT r.id, r.labels, r.updated_at, (SELECT value FROM journal WHERE run = r.key AND number = 1)
 FROM workers w JOIN runs r ON r.owner = w.key WHERE w.id = ? AND r.queue IS NOT NULL AND r.executing = 1;
 
 -- name: waiting_in_queue
