@@ -66,6 +66,38 @@ def test_the_signal_may_reach_the_pool_first(new_site):
     assert (site.result(id), site.tries(id)) == ("released", 2)
 
 
+TERMINATED_PROGRAM = """
+    import subprocess
+
+    @app.task(bind=True, acks_late=True)
+    def convert(self, is_deploy):
+        if is_first_try(self):
+            program = subprocess.run("kill $$", shell=True)
+            if is_deploy:
+                threading.Timer(0.2, os.killpg, (0, signal.SIGTERM)).start()
+            program.check_returncode()
+        return "converted"
+"""
+
+
+@sqlite_only
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
+def test_the_signal_may_reach_a_tasks_program_first(new_site, pool):
+    site = new_site(code=TERMINATED_PROGRAM, worker_pool=pool)
+    worker = site.start()
+    worker.must_live = False
+    id = site.send("convert.s(True).on_error(errback.s())")
+    assert worker.wait() == 0
+    site.start()
+    assert (site.result(id), site.notes("errback"), site.notes("on_failure")) == ("converted", [], [])
+
+
+@sqlite_only
+def test_without_a_deploy_a_terminated_program_fails_its_task(shared_site):
+    site = shared_site(code=TERMINATED_PROGRAM)
+    assert site.noted("on_failure", site.send("convert", False)).error == "CalledProcessError"
+
+
 @sqlite_only
 @pytest.mark.parametrize("options", [REMAPPED, {"worker_pool": "threads"}], ids=["remapped", "threads"])
 def test_running_tasks_finish(new_site, options):

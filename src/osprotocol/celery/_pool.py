@@ -15,6 +15,7 @@ from celery.concurrency import get_implementation, prefork
 import osprotocol
 from osprotocol import OSProtocolError, blocking
 from osprotocol.celery._messages import OWN_QUEUE, REVOKE, remote
+from osprotocol.celery._shutdown import defer_failures
 from osprotocol.celery._transport import Channel
 
 _WARM_UP_S = 20
@@ -45,6 +46,7 @@ def prepare_spawned_pool(worker: Any, url: str) -> None:
 
 def _initialize(url: str, initializer: Callable[..., None], *arguments: Any) -> None:
     Channel.is_in_worker = True
+    defer_failures(lambda: False)
     initializer(*arguments)
     prepare_process(url)
 

@@ -9,7 +9,7 @@ from concurrent.futures import BrokenExecutor
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.redacted_errors import chain_of
 
-_STOP_NOTICE_S = 2.0
+STOP_NOTICE_S = 2.0
 """How much later than a step's process the worker may learn of a signal that was sent to both."""
 _CHECK_EVERY_S = 0.05
 _TERMINATED = (-signal.SIGTERM, 128 + signal.SIGTERM)
@@ -40,7 +40,7 @@ def may_come_from_sigterm(error: BaseException) -> bool:
 
 async def wait_for_stop_notice(attempt: Attempt) -> None:
     """Wait briefly to see whether the worker stops too. Then the try that a signal has ended does not count."""
-    for _ in range(round(_STOP_NOTICE_S / _CHECK_EVERY_S)):
+    for _ in range(round(STOP_NOTICE_S / _CHECK_EVERY_S)):
         if is_worker_stopping(attempt):
             return
         await asyncio.sleep(_CHECK_EVERY_S)
