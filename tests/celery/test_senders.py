@@ -18,8 +18,9 @@ def warnings_of(site, code):
     return site.evaluate(f"{LISTEN}\n{code}\n[record.getMessage() for record in heard.buffer]")
 
 
-def test_an_ordinary_sender_is_not_warned(new_site):
-    assert warnings_of(new_site(), "echo.delay()") == []
+@pytest.mark.parametrize("url", [None, "unused"])
+def test_an_ordinary_sender_is_not_warned(new_site, url):
+    assert warnings_of(new_site(broker_url=url), "echo.delay()") == []
 
 
 @pytest.mark.parametrize(
@@ -52,3 +53,8 @@ def test_the_remedy_sends_to_that_broker(new_site, send):
 def test_a_sender_without_a_database_url_is_warned(new_site):
     [warning] = warnings_of(new_site(), "del os.environ['OSP_URL']; echo.delay()")
     assert "OSP_URL is not set" in warning
+
+
+def test_a_worker_names_a_second_application_that_has_kept_its_broker(new_site):
+    site = new_site(code="second = Celery('mailer', broker='memory://', set_as_current=False)", broker_url="unused")
+    assert "the application 'mailer' sends its tasks to a broker" in site.start().log
