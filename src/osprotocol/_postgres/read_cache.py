@@ -49,7 +49,7 @@ _NARROWED: Final[dict[str, dict[str, int]]] = {
 }
 """A write makes every read of its table stale, except as listed here: not at all, or only if the write's argument at
 this position is among the read's arguments."""
-TRIGGERED: Final = {"runs": {"ended_runs", "labels", "kept_parts"}, "requests": {"inboxes"}}
+TRIGGERED: Final = {"runs": {"ended_runs", "labels", "kept_parts", "logs"}, "requests": {"inboxes"}}
 """The tables that triggers and foreign keys change with another."""
 _READS = re.compile(r"\b(?:FROM|JOIN) (\w+)")
 _WRITES = re.compile(r"\b(?:INSERT INTO|DELETE FROM|UPDATE) ([a-z_]+)")
