@@ -31,6 +31,7 @@ from tests.store.stores import commit, insert_old, open_store, starting
 ALLOWED_SCANS = {
     "unfinished_groups": "only the index of unfinished runs, as count_runs",
     "count_by_chosen_queue": "likewise",
+    "waiting_in_queue": "likewise",
     "retrying_runs": "likewise",
     "find_ids_by_ending": "only the index of ids, in a thread, when a person has typed a short id",
     "alike_requests": "only the index of open requests",
@@ -42,6 +43,7 @@ ALLOWED_SCANS = {
     "attention_below": "only the index of open attention requests, which is short",
     "orphans": "only the index of what is owned, which is short",
     "living_workers": "a table of processes, cleaned at each join",
+    "celery_of_workers": "likewise",
     "all_workers": "a table of processes, with a limit",
     "forget_workers": "a table of processes, at each join",
     "leftover_parts": "the index of recent parts, once a minute and when workers come or go",
