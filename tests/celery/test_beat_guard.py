@@ -159,6 +159,12 @@ SWITCHING = """
     @app.on_after_finalize.connect
     def add_schedules(sender, **_):
         sender.add_periodic_task(1, mark.s("often"), name="often")
+
+    # Celery's own handler saves the schedule wherever the signal finds beat. In the middle of a query, that waits for
+    # beat's own lock, or raises an error that beat logs before it carries on. This happens without the bridge too.
+    @signals.beat_init.connect
+    def stop_between_ticks(sender, **_):
+        signal.signal(signal.SIGTERM, lambda *_: sender.stop())
 """
 MONTHLY = """
     class Monthly(schedules.BaseSchedule):
