@@ -148,6 +148,17 @@ def test_the_workers_of_one_host_answer_together_and_a_stopping_one_has_no_queue
 
 
 @sqlite_only
+def test_a_stopping_worker_is_no_consumer(new_site):
+    site, count = new_site(), "channel.queue_declare(queue).consumer_count"
+    worker = site.start()
+    site.hold()
+    assert length(site, "celery", count) == 1
+    worker.signal()
+    site.until(lambda: inspect(site, "active_queues()") == [])
+    assert length(site, "celery", count) == 0
+
+
+@sqlite_only
 def test_a_worker_without_a_description_is_listed_by_its_names(new_site):
     """As one of 0.4.0, in a rolling deploy."""
     site = new_site()

@@ -97,7 +97,8 @@ def length_of(queue: str) -> int:
 
 def declaration_of(queue: str) -> Any:
     """Return a broker's reply to the declaration of a queue: its name, its length and the number of its workers."""
-    consumers = sum(name_for(queue) in worker.queues for worker in healthy_workers())
+    stopping = {worker_id for worker_id, record in worker_records().items() if record.is_stopping}
+    consumers = sum(name_for(queue) in worker.queues for worker in healthy_workers() if worker.id not in stopping)
     return queue_declare_ok_t(queue, length_of(queue), consumers)
 
 
