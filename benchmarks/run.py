@@ -14,13 +14,27 @@ from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
 
-from suite import bridge_part, deployed_part, headline, machine, page, queues_part, shapes_part, sqlite_part, tasks_part
+from suite import (
+    bridge_part,
+    deployed_part,
+    headline,
+    large_part,
+    machine,
+    page,
+    queues_part,
+    release_part,
+    shapes_part,
+    sqlite_part,
+    tasks_part,
+)
 from suite.part import Plan
 from suite.places import CHECKOUT, DATA, PAGE, WORK
 
 PARTS = {
     "tasks": tasks_part,
     "deployed": deployed_part,
+    "large": large_part,
+    "release": release_part,
     "bridge": bridge_part,
     "queues": queues_part,
     "shapes": shapes_part,

@@ -1,5 +1,6 @@
 """The benchmark's own arithmetic: what the relay counts, and what the tables say."""
 
+import re
 import socket
 import time
 from pathlib import Path
@@ -11,15 +12,26 @@ from tests.patience import PATIENCE_S
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
     from shapes.shape import Row
-    from suite import bridge_part, deployed_part, headline, page, queues_part, report, servers, shapes_part, tasks_part
+    from suite import (
+        bridge_part,
+        comparisons,
+        deployed_part,
+        headline,
+        page,
+        queues_part,
+        report,
+        servers,
+        shapes_part,
+        tasks_part,
+    )
     from suite.figures import Figure
     from suite.part import Plan, in_turn
-    from suite.phases import Outcome
     from suite.places import PAGE, README
     from suite.relay import HOST, Relay
     from suite.results import Results
 
 DELAY_MS = 4
+DEPLOYED_ROWS = [row for comparison in deployed_part.COMPARISONS.values() for row in comparison.rows]
 
 
 @pytest.fixture
@@ -47,7 +59,7 @@ def message(kind, body):
 def results_of(figures_by_contender):
     results = Results()
     for contender, figures in figures_by_contender.items():
-        results.add(contender, "phase", Outcome(figures, None, {}))
+        results.add_cycle({contender: {name: [value] for name, value in figures.items()}})
     return results
 
 
@@ -88,11 +100,18 @@ def test_each_round_begins_with_another_contender():
     assert ["".join(in_turn("abc", number)) for number in range(3)] == ["abc", "bca", "cab"]
 
 
-def test_a_peer_wins_whichever_way_the_figure_goes():
-    figures = [Figure("ms", "time", "", False), Figure("rate", "rate", "", True)]
-    results = results_of({"we": {"ms": 4, "rate": 10}, "quick": {"ms": 2, "rate": 5}, "busy": {"ms": 8, "rate": 30}})
-    cells = [[report.cell(results, figure, who, "we") for who in ("we", "quick", "busy")] for figure in figures]
-    assert cells == [["4.00", "**2.00**", "8.00"], ["10.0", "5.00", "**30.0**"]]
+def losses(table):
+    return re.findall(rf"{report.LOSS} (\S+)", table)
+
+
+@pytest.mark.parametrize(
+    ("more_is_better", "theirs", "is_loss"),
+    [(True, 5, True), (True, 3, False), (False, 3, True), (False, 5, False), (False, 4, False), (None, 3, False)],
+)
+def test_our_figure_is_marked_where_an_alternative_is_better(more_is_better, theirs, is_loss):
+    results = results_of({"we": {"x": 4}, "they": {"x": theirs}})
+    cells = report.cells(results, Figure("x", "", "", more_is_better), ["we", "they", "absent"], "we")
+    assert cells == ["▼ 4.00" if is_loss else "4.00", f"{theirs}.00", "–"]
 
 
 def test_a_figure_has_three_significant_digits():
@@ -101,14 +120,14 @@ def test_a_figure_has_three_significant_digits():
 
 def test_a_peer_in_one_process_is_compared_with_ours_in_one_process():
     contenders = [queues_part.OURS, queues_part.OURS_ALONE, queues_part.CELERY, queues_part.CONTENDERS[-1]]
-    rates = zip(contenders, (100, 400, 200, 300), strict=True)
-    results = results_of({one.title: {"rate_1@0": rate} for one, rate in rates})
-    assert queues_part.tables(results, contenders)[0].split("**")[1::2] == ["200"]
+    rates = zip(contenders, (100, 400, 500, 300), strict=True)
+    results = results_of({one.key(0): {"rate_1": rate} for one, rate in rates})
+    assert losses(queues_part.tables(results, contenders)[0]) == ["100"]
 
 
 def test_throughput_is_compared_with_the_best_peer():
     contenders = [queues_part.OURS, queues_part.PROCRASTINATE, queues_part.CELERY]
-    results = results_of({one.title: {"rate_1@0": rate} for one, rate in zip(contenders, (900, 100, 300), strict=True)})
+    results = results_of({one.key(0): {"rate_1": rate} for one, rate in zip(contenders, (900, 100, 300), strict=True)})
     [ratio] = queues_part.ratios_of(results, contenders)
     assert "(Celery on Redis), no delay" in ratio.what
     assert (ratio.value, ratio.is_met) == (3, False)
@@ -124,18 +143,19 @@ def test_each_figure_of_a_task_is_held_against_its_own_peer():
 
 
 def test_a_target_of_a_deployment_is_for_the_ratio_if_there_is_a_baseline():
-    rates = {"plain": {"rate": 1_000}, "on-failed": {"rate": 700}, "large-result": {"rate": 700}}
+    rates = {"plain": {"rate": 1_000}, "on_failed": {"rate": 700}, "large": {"rate": 700}}
     results = results_of(rates | {"readers": {"delay": 0.6, "lost": 0}, "file-osp": {"result": 5}})
-    assert list(deployed_part.missed(results)) == [
+    assert list(comparisons.missed(results, DEPLOYED_ROWS)) == [
         "2 ms round trip: `on_failed` vs. plain tasks, tasks/s: at least 0.8 ×, not 0.700 ×",
         "20 ms round trip: token delay for 200 readers, s: at most 0.5, not 0.600",
     ]
 
 
 def test_the_bridge_is_held_against_celery_on_each_engine():
-    rates = zip(bridge_part.TITLES.values(), (1_000, 800, 700), strict=True)
-    assert list(bridge_part.missed(results_of({title: {"drain": rate} for title, rate in rates}))) == [
-        "bridge on PostgreSQL: drain at least 0.8 × as fast as Celery on Redis, not 0.700 ×"
+    rates = zip(bridge_part.SETUPS, (1_000, 800, 700), strict=True)
+    results = results_of({title: {"drain": rate} for title, rate in rates})
+    assert list(comparisons.missed(results, bridge_part.TARGETS)) == [
+        "bridge on PostgreSQL: drain vs. Celery on Redis: at least 0.8 ×, not 0.700 ×"
     ]
 
 
@@ -187,15 +207,14 @@ def test_the_headline_marks_the_best_of_those_that_were_measured():
     assert "| enqueue, ms | 10.0 | 3.00 | **2.00** |" in headline.table(text)
 
 
-def test_celery_is_bold_where_it_beats_the_bridge_on_either_engine():
-    titles = list(bridge_part.TITLES.values())
+def test_the_bridge_is_marked_on_the_engine_where_celery_beats_it():
+    titles = list(bridge_part.SETUPS)
     figures = [{"drain": 500, "enqueue": 9}, {"drain": 600, "enqueue": 4}, {"drain": 400, "enqueue": 5}]
     results = results_of(dict(zip(titles, figures, strict=True)))
-    assert bridge_part.table(results, titles).split("**")[1::2] == ["500"]
+    assert losses(bridge_part.table(results, titles[1:])) == ["400"]
 
 
-def test_only_an_alternative_that_beats_a_deployment_is_bold():
+def test_a_deployment_loses_only_to_an_alternative():
     alternatives = {"file-osp": {"result": 8, "webs": 400}, "file-huey": {"result": 50, "webs": 800}}
-    results = results_of(alternatives | {"plain": {"rate": 900}, "on-failed": {"rate": 700}})
-    cells = [cell for row in deployed_part.ROWS for cell in deployed_part.cells(results, row)]
-    assert [cell for cell in cells if "**" in cell] == ["**800**"]
+    results = results_of(alternatives | {"plain": {"rate": 900}, "on_failed": {"rate": 700}})
+    assert losses(comparisons.table_of_figures(results, DEPLOYED_ROWS)) == ["400"]

@@ -18,6 +18,7 @@ class Contender(NamedTuple):
         variant: Its settings for all phases but the fleet's.
         fleet_variant: Its settings when thousands of runs wait.
         modules: What a program that uses it imports.
+        polls: Whether `variant` polls every 10 ms while it is idle.
     """
 
     name: str
@@ -27,6 +28,7 @@ class Contender(NamedTuple):
     variant: str
     fleet_variant: str
     modules: str
+    polls: bool = False
 
 
 OURS = "osprotocol"
@@ -34,7 +36,7 @@ OURS = "osprotocol"
 CONTENDERS = (
     Contender("osp", OURS, OUR_ENVIRONMENT, "osp_bench.py", "full", "full", "osprotocol"),
     Contender("dbos", "DBOS", "peers", "dbos_bench.py", "shipped", "shipped", "dbos"),
-    Contender("dbos-wal", "DBOS with WAL", "peers", "dbos_bench.py", "tuned", "wal", "dbos"),
+    Contender("dbos-wal", "DBOS with WAL", "peers", "dbos_bench.py", "tuned", "wal", "dbos", polls=True),
     Contender(
         "langgraph",
         "LangGraph",

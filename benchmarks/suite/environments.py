@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import compileall
 import hashlib
 import os
 import subprocess
 import sys
 import venv
+from functools import cache
 from pathlib import Path
 
-from suite.places import BENCHMARKS, CHECKOUT, ENVIRONMENTS
+from suite.places import BENCHMARKS, ENVIRONMENTS, SOURCE
 
 OUR_ENVIRONMENT = "osp"
 """The one that runs the benchmark."""
@@ -41,8 +43,14 @@ def ensure(name: str) -> Path:
     return python
 
 
-def clean_environment() -> dict[str, str]:
-    """This process's variables without those that would change what a contender does; osprotocol is this checkout's."""
+@cache
+def compile_once(source: Path) -> None:
+    """Write the bytecode of a source tree, so that no measurement includes compiling."""
+    compileall.compile_dir(source, quiet=1)
+
+
+def clean_environment(source: Path = SOURCE) -> dict[str, str]:
+    """This process's variables without those that would change what a contender does; osprotocol is from `source`."""
     unwanted = ("OSP_", "DBOS", "LANG", "CELERY", "TEMPORAL", "VIRTUAL_ENV", "PYTHONDONTWRITEBYTECODE")
     variables = {name: value for name, value in os.environ.items() if not name.startswith(unwanted)}
-    return variables | {"PYTHONPATH": str(CHECKOUT / "src"), "DO_NOT_TRACK": "1"}
+    return variables | {"PYTHONPATH": str(source), "DO_NOT_TRACK": "1"}

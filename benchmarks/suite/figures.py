@@ -16,7 +16,7 @@ class Figure(NamedTuple):
 
 
 FIGURES = (
-    Figure("start_result_ms_p50", "start → 1 step → result, p50, ms", "latency", False),
+    Figure("start_result_ms", "start → 1 step → result, p50, ms", "latency", False),
     Figure("start_result_ms_p95", "start → 1 step → result, p95, ms", "latency", False),
     Figure("one_step_runs_per_s_c100", "1-step runs/s, 100 at once", "throughput", True),
     Figure("cpu_ms_per_run", "processor time of a 1-step run, ms", "throughput", False),
@@ -34,15 +34,3 @@ FIGURES = (
     Figure("import_s", "import, s", "startup", False),
     Figure("process_to_first_result_s", "process start → first result, new file, s", "startup", False),
 )
-
-TITLE_BY_PHASE = {
-    "latency": "latency",
-    "throughput": "throughput",
-    "long_runs": "long runs",
-    "votes_in_memory": "votes on runs in memory",
-    "votes_parked": "votes on parked runs",
-    "fill_fleet": "the fleet",
-    "restart_fleet": "restart",
-    "startup": "process start",
-}
-PHASES = tuple(dict.fromkeys(figure.phase for figure in FIGURES))

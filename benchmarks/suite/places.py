@@ -6,6 +6,7 @@ from pathlib import Path
 
 BENCHMARKS = Path(__file__).resolve().parent.parent
 CHECKOUT = BENCHMARKS.parent
+SOURCE = CHECKOUT / "src"
 WORK = CHECKOUT / ".bench"
 ENVIRONMENTS = WORK / "environments"
 DATA = WORK / "data"

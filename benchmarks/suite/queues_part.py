@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from typing import NamedTuple
 
-from suite import environments, phases, relay, report, servers
+from suite import environments, relay, report, servers
 from suite.figures import Figure
-from suite.part import Plan, Section, in_turn, progress
+from suite.part import Plan, Section
 from suite.results import Results
 from suite.servers import POSTGRES, REDIS, TEMPORAL
+from suite.setups import Setup, left_out
+from suite.turns import Stage, interleave
 
 TITLE = "Compared with job queues"
 DELAY_MS = 2
 DELAYS = {0: "no delay", DELAY_MS: f"{DELAY_MS} ms delay"}
+BURSTS_MS = {"full": (1_000, 600), "quick": (300, 100)}
 THROUGHPUT_TARGET = 5
 
 
@@ -27,16 +29,27 @@ class Contender(NamedTuple):
     server: str
     has_worker: bool = True
     workflows: int = 1
+    polls: bool = False
 
     @property
     def is_ours(self) -> bool:
         return self.module == "with_osprotocol"
 
+    def key(self, delay_ms: int) -> str:
+        """Its name in the results."""
+        return f"{self.title}, {DELAYS[delay_ms]}"
+
+    def setup(self, delay_ms: int = 0) -> Setup:
+        role = "client" if self.has_worker else "alone"
+        environment = environments.OUR_ENVIRONMENT if self.is_ours else "peers"
+        arguments = (str(self.workflows),)
+        return Setup(f"queues.{self.module}", role, self.server, delay_ms, environment, arguments, polls=self.polls)
+
 
 OURS = Contender("osp-50", "osprotocol, 50 workflows", "with_osprotocol", POSTGRES, workflows=50)
-PROCRASTINATE = Contender("procrastinate", "Procrastinate", "with_procrastinate", POSTGRES)
+PROCRASTINATE = Contender("procrastinate", "Procrastinate", "with_procrastinate", POSTGRES, polls=True)
 CELERY = Contender("celery", "Celery on Redis", "with_celery", REDIS)
-DBOS_QUEUE = Contender("dbos-queue", "DBOS queue", "with_dbos", POSTGRES)
+DBOS_QUEUE = Contender("dbos-queue", "DBOS queue", "with_dbos", POSTGRES, polls=True)
 OURS_ALONE = Contender("osp-alone", "osprotocol, one process", "with_osprotocol", POSTGRES, has_worker=False)
 CONTENDERS = (
     Contender("osp-1", "osprotocol, 1 workflow", "with_osprotocol", POSTGRES),
@@ -63,18 +76,15 @@ def measure(plan: Plan) -> Section:
     present = [one for one in chosen if servers.is_installed(one.server)]
     results = Results()
     with servers.Servers() as stores:
-        for number in range(plan.rounds):
-            for delay_ms, phase in DELAYS.items():
-                for contender in in_turn(present, number):
-                    with progress(f"round {number + 1}, {phase}, {contender.name}"):
-                        try:
-                            results.add(contender.title, phase, _run(plan, stores, contender, delay_ms))
-                        except phases.PhaseFailedError as failure:
-                            results.fail(contender.title, phase, str(failure))
+        for delay_ms in DELAYS:
+            programs = {
+                contender.key(delay_ms): contender.setup(delay_ms).program(plan, stores) for contender in present
+            }
+            interleave(programs, _stages(plan), results)
         results.environments["servers"] = stores.versions
     paragraphs = [
         *tables(results, present),
-        *(f"Left out: {one.title}, because `{one.server}` is not installed." for one in chosen if one not in present),
+        *left_out({contender.title: contender.setup() for contender in chosen}),
         f"A round trip through the relay took {report.number(relay.measured_round_trip_ms(DELAY_MS))} ms.",
         *results.remarks(),
     ]
@@ -97,15 +107,15 @@ def tables(results: Results, contenders: list[Contender]) -> list[str]:
     ]
 
 
-def _run(plan: Plan, stores: servers.Servers, contender: Contender, delay_ms: int) -> phases.Outcome:
-    python = environments.ensure(environments.OUR_ENVIRONMENT if contender.is_ours else "peers")
-    with stores.empty(contender.server) as address, ExitStack() as stack:
-        port = stack.enter_context(relay.Relay(address.port, delay_ms)).port if delay_ms else address.port
-        role = "client" if contender.has_worker else "alone"
-        arguments = [role, address.template.format(port), plan.scale, str(contender.workflows)]
-        found = phases.json_of([str(python), "-m", f"queues.{contender.module}", *arguments])
-    figures = {f"{name}@{delay_ms}": value for name, value in found["figures"].items()}
-    return phases.Outcome(figures, None, found["versions"])
+def _stages(plan: Plan) -> list[Stage]:
+    one_step_ms, ten_steps_ms = BURSTS_MS[plan.scale]
+    return [
+        Stage("warm_up"),
+        Stage("latency", 4 * plan.rounds, (1,)),
+        Stage("latency", 2 * plan.rounds, (10,)),
+        Stage("throughput", plan.rounds, (1, one_step_ms)),
+        Stage("throughput", plan.rounds, (10, ten_steps_ms)),
+    ]
 
 
 class Ratio(NamedTuple):
@@ -120,19 +130,20 @@ class Ratio(NamedTuple):
 def ratios_of(results: Results, contenders: list[Contender]) -> Iterator[Ratio]:
     """Latency against two peers and throughput against the best one, for each delay."""
     for delay_ms, words in DELAYS.items():
-        latency, rate = f"latency_1@{delay_ms}", f"rate_1@{delay_ms}"
         for peer in (PROCRASTINATE, CELERY):
-            ours, theirs = results.median(OURS.title, latency), results.median(peer.title, latency)
+            ours = results.value(OURS.key(delay_ms), "latency_1")
+            theirs = results.value(peer.key(delay_ms), "latency_1")
             if ours and theirs:
                 yield Ratio(f"1-step latency against {peer.title}, {words}", ours / theirs, "at most 1", ours <= theirs)
         peers = [one for one in contenders if one.has_worker and not one.is_ours]
-        rates = {peer.title: results.median(peer.title, rate) or 0 for peer in peers}
-        if (ours := results.median(OURS.title, rate)) and any(rates.values()):
+        rates = {peer.title: results.value(peer.key(delay_ms), "rate_1") or 0 for peer in peers}
+        if (ours := results.value(OURS.key(delay_ms), "rate_1")) and any(rates.values()):
             best = max(rates, key=rates.__getitem__)
             what, ratio = f"1-step runs/s against the best peer ({best}), {words}", ours / rates[best]
             yield Ratio(what, ratio, f"at least {THROUGHPUT_TARGET}", ratio >= THROUGHPUT_TARGET)
 
 
 def _cell(results: Results, contender: Contender, figure: Figure, delay_ms: int) -> str:
-    ours = contender if contender.is_ours else OURS if contender.has_worker else OURS_ALONE
-    return report.cell(results, figure._replace(name=f"{figure.name}@{delay_ms}"), contender.title, ours.title)
+    peers = [peer for peer in CONTENDERS if not peer.is_ours and peer.has_worker == contender.has_worker]
+    alternatives = [peer.key(delay_ms) for peer in peers] if contender.is_ours else []
+    return report.cell(results, figure, contender.key(delay_ms), alternatives)

@@ -6,9 +6,10 @@ import math
 from collections.abc import Iterable, Sequence
 
 from suite.figures import Figure
-from suite.results import Results
+from suite.results import Ratio, Results
 
 ABSENT = "–"
+LOSS = "▼"
 MOST_DIGITS = 5
 
 
@@ -37,15 +38,35 @@ def bold(text: str) -> str:
     return f"**{text}**"
 
 
-def cell(results: Results, figure: Figure, contender: str, *ours: str) -> str:
-    """A contender's median, in bold if it beats that of one of our setups `ours`."""
-    their = results.median(contender, figure.name)
-    is_better = any(_beats(their, results.median(setup, figure.name), figure) for setup in ours)
-    return bold(measured(their)) if is_better else measured(their)
+def ratio(found: Ratio | None) -> str:
+    """With its margin, if it has one."""
+    if found is None:
+        return ABSENT
+    shown = number(found.value)
+    decimals = len(shown.partition(".")[2])
+    return shown if found.margin is None else f"{shown} ± {found.margin:.{decimals}f}"
 
 
-def _beats(their: float | None, our: float | None, figure: Figure) -> bool:
-    if our is None or their is None or figure.more_is_better is None:
+def marked(text: str, ours: float | None, alternatives: Iterable[float | None], more_is_better: bool | None) -> str:
+    """The rule of every table: the text of our figure is marked as a loss if an alternative's figure is better."""
+    is_loss = any(_beats(theirs, ours, more_is_better) for theirs in alternatives)
+    return f"{LOSS} {text}" if is_loss else text
+
+
+def cell(results: Results, figure: Figure, contender: str, alternatives: Iterable[str] = ()) -> str:
+    """A contender's figure. Only our own setups have `alternatives`."""
+    value = results.value(contender, figure.name)
+    others = [results.value(alternative, figure.name) for alternative in alternatives]
+    return marked(measured(value), value, others, figure.more_is_better)
+
+
+def cells(results: Results, figure: Figure, contenders: Sequence[str], ours: str) -> list[str]:
+    """A row in which all others are alternatives to `ours`."""
+    return [cell(results, figure, contender, contenders if contender == ours else ()) for contender in contenders]
+
+
+def _beats(theirs: float | None, ours: float | None, more_is_better: bool | None) -> bool:
+    if ours is None or theirs is None or more_is_better is None:
         return False
-    more, less = (their, our) if figure.more_is_better else (our, their)
+    more, less = (theirs, ours) if more_is_better else (ours, theirs)
     return more > max(less, 0)

@@ -6,11 +6,14 @@ import os
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from suite import environments, phases, report, servers
+from suite import comparisons, environments, report
+from suite.comparisons import Comparison
 from suite.figures import Figure
-from suite.part import Plan, Section, in_turn, progress
+from suite.part import Plan, Section
 from suite.results import Results
 from suite.servers import POSTGRES, REDIS
+from suite.setups import Setup
+from suite.turns import Stage
 
 TITLE = "A task from blocking code"
 CORES = os.cpu_count() or 1
@@ -40,28 +43,16 @@ FIGURES = (
     Figure("drain", "drain a backlog, tasks/s", "tasks", True),
     Figure("memory", "worker RSS, MB", "tasks", False),
 )
+STAGES = (Stage("enqueue", 30, (100,)), Stage("drain"), Stage("singles", 15))
 PEER_TO_MATCH = {"enqueue": CELERY, "result": CELERY, "drain": PGQUEUER}
 
 
 def measure(plan: Plan) -> Section:
     """All rounds, and their tables."""
     chosen = [one for one in CONTENDERS if plan.includes(one.name)]
-    present = [one for one in chosen if servers.is_installed(one.server)]
-    results = Results()
-    with servers.Servers(syncs_redis=False) as stores:
-        for number in range(plan.rounds):
-            for contender in in_turn(present, number):
-                with progress(f"round {number + 1}, {contender.name}"):
-                    try:
-                        results.add(contender.title, "tasks", _run(plan, stores, contender))
-                    except phases.PhaseFailedError as failure:
-                        results.fail(contender.title, "tasks", str(failure))
-        results.environments["servers"] = stores.versions
-    paragraphs = [
-        _table(results, present),
-        *(f"Left out: {one.title}, because `{one.server}` is not installed." for one in chosen if one not in present),
-        *results.remarks(),
-    ]
+    setups = {contender.title: _setup(contender) for contender in chosen}
+    results, remarks = comparisons.run(plan, [Comparison(setups, STAGES)])
+    paragraphs = [_table(results, chosen), *remarks]
     return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=list(missed(results)))
 
 
@@ -69,23 +60,21 @@ def missed(results: Results) -> Iterator[str]:
     """The project's targets that the medians miss."""
     for figure in FIGURES:
         if (peer := PEER_TO_MATCH.get(figure.name)) is not None:
-            ours, theirs = results.median(OURS.title, figure.name), results.median(peer.title, figure.name)
+            ours, theirs = results.value(OURS.title, figure.name), results.value(peer.title, figure.name)
             if ours and theirs and (ours < theirs if figure.more_is_better else ours > theirs):
                 yield f"{figure.label}: as good as {peer.title}, not {report.number(ours / theirs)} ×"
-    if (results.median(OURS.title, "memory") or 0) >= MEMORY_TARGET_MB:
+    if (results.value(OURS.title, "memory") or 0) >= MEMORY_TARGET_MB:
         yield f"worker RSS: under {MEMORY_TARGET_MB} MB"
 
 
-def _run(plan: Plan, stores: servers.Servers, contender: Contender) -> phases.Outcome:
-    python = environments.ensure(environments.OUR_ENVIRONMENT if contender in (OURS, FLOOR) else "peers")
-    with stores.empty(contender.server) as address:
-        arguments = [contender.module, address.template.format(address.port), plan.scale, str(plan.folder)]
-        found = phases.json_of([str(python), "-m", "tasks", *arguments])
-    return phases.Outcome(found["figures"], None, found["versions"])
+def _setup(contender: Contender) -> Setup:
+    environment = environments.OUR_ENVIRONMENT if contender in (OURS, FLOOR) else "peers"
+    return Setup("tasks", contender.module, contender.server, environment=environment)
 
 
 def _table(results: Results, contenders: list[Contender]) -> str:
-    rows = [[one.label, *(report.cell(results, one, who.title, OURS.title) for who in contenders)] for one in FIGURES]
+    titles = [contender.title for contender in contenders]
+    rows = [[figure.label, *report.cells(results, figure, titles, OURS.title)] for figure in FIGURES]
     rows.append(["concurrency, at most", *(one.concurrency for one in contenders)])
     rows.append(["syncs every commit", *("yes" if one.server == POSTGRES else "no" for one in contenders)])
-    return report.table(["", *(one.title for one in contenders)], rows)
+    return report.table(["", *titles], rows)

@@ -5,7 +5,6 @@ import time
 
 URL = os.environ["BENCH_URL"]
 MARKS = os.environ["BENCH_MARKS"]
-MARK_BYTES = 20
 
 
 def body(number: int) -> int:

@@ -4,8 +4,10 @@ import asyncio
 import statistics
 import time
 
+from workload.turns import Samples, serve_async, version_of
+
 import osprotocol
-from tasks.harness import MARKS, SCALE, SUBJECT, finish, prepare, start_worker
+from tasks.harness import MARKS, SCALE, SUBJECT, prepare, start_worker
 
 CHATS, TOKENS, PAUSE_S = {"kept": (90, 60, 0.05), "live": (200, 10, 0.3)}[SUBJECT]
 if SCALE == "quick":
@@ -27,11 +29,14 @@ async def main() -> None:
                 if len(greeted) == CHATS:
                     MARKS.write_bytes(b"go")
 
-    start_worker([*WORKER, "--concurrency", str(CHATS)])
-    async with osprotocol.connect(worker=False):
+    async def chats() -> Samples:
         runs = await asyncio.gather(*(chat.start(TOKENS, PAUSE_S) for _ in range(CHATS)))
         await asyncio.gather(*map(read, runs))
-        finish({"delay": statistics.median(delays_s), "lost": CHATS * TOKENS - len(delays_s)})
+        return {"delay": [statistics.median(delays_s)], "lost": [CHATS * TOKENS - len(delays_s)]}
+
+    start_worker([*WORKER, "--concurrency", str(CHATS)])
+    async with osprotocol.connect(worker=False):
+        await serve_async([chats], version_of("osprotocol"))
 
 
 asyncio.run(main())

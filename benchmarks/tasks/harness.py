@@ -1,17 +1,22 @@
 """What the measurements of this folder share. Each is run as ``python -m MODULE SUBJECT URL SCALE FOLDER``."""
 
-import json
+import math
 import os
 import subprocess
 import sys
 import time
-from importlib.metadata import version
 from pathlib import Path
-from typing import NoReturn
 
 SUBJECT, URL, SCALE, FOLDER = sys.argv[1:5]
 MARKS = Path(FOLDER, "marks")
+MARK_BYTES = 20
+"""Of a line that `body` writes."""
+OSP = Path(sys.executable).with_name("osp")
+PAUSE_S = 0.005
+"""Between single tasks."""
 now = time.monotonic_ns
+
+_workers: list[subprocess.Popen] = []
 
 
 def prepare() -> None:
@@ -21,22 +26,39 @@ def prepare() -> None:
 
 
 def start_worker(arguments: list) -> subprocess.Popen:
-    return subprocess.Popen([sys.executable, *arguments], stdout=sys.stderr)
+    """It ends with the process group."""
+    _workers.append(subprocess.Popen([sys.executable, *arguments]))
+    return _workers[-1]
 
 
-def marks() -> list[int]:
-    return [int(mark) for mark in MARKS.read_bytes().split()]
-
-
-def wait_for(worker: subprocess.Popen, tasks: int, pause_s: float = 0.02) -> None:
-    from tasks.body import MARK_BYTES  # it needs the variables that `prepare` sets
-
-    while MARKS.stat().st_size < tasks * MARK_BYTES:
+def check_workers() -> None:
+    for worker in _workers:
         if worker.poll() is not None:
-            raise RuntimeError(f"the worker ended with code {worker.returncode}")
+            raise RuntimeError(f"a worker ended with code {worker.returncode}")
+
+
+def ms_since(began: int) -> float:
+    return (now() - began) / 1e6
+
+
+def tasks_begun() -> int:
+    return MARKS.stat().st_size // MARK_BYTES
+
+
+def marks(skip: int = 0) -> list[int]:
+    """The instants at which tasks began."""
+    with MARKS.open("rb") as lines:
+        lines.seek(skip * MARK_BYTES)
+        return [int(line) for line in lines]
+
+
+def wait_for(tasks: int, pause_s: float = 0.02, limit_ms: float = math.inf) -> bool:
+    """Return whether that many tasks have begun in time."""
+    began = now()
+    check_workers()
+    while tasks_begun() < tasks:
+        if ms_since(began) > limit_ms:
+            return False
         time.sleep(pause_s)
-
-
-def finish(figures: dict[str, float], package: str = "osprotocol") -> NoReturn:
-    print(json.dumps({"figures": figures, "versions": {package: version(package)}}), flush=True)
-    os._exit(0)  # Some keep threads that outlive their closing.
+        check_workers()
+    return True

@@ -1,15 +1,14 @@
 """Processor time that 10 KB of plain dicts add to a task that returns its argument, in `osprotocol` or `pydantic`."""
 
 import asyncio
-import statistics
 import time
 
 from pydantic import TypeAdapter
+from workload.turns import Samples, during_turn, serve_async, version_of
 
 import osprotocol
-from tasks.harness import SCALE, SUBJECT, URL, finish
+from tasks.harness import SUBJECT, URL
 
-REPEATS = {"full": 100, "quick": 10}[SCALE]
 ROWS = [{"id": n, "name": f"item {n}", "price": n / 7, "tags": ["a", "b"]} for n in range(150)]
 ADAPTER = TypeAdapter(list[dict])
 
@@ -28,9 +27,14 @@ async def cpu_ms(rows: list[dict]) -> float:
     return (time.process_time() - began) * 1_000
 
 
+async def echoes() -> Samples:
+    await cpu_ms(ROWS)
+    return {"cpu": [await cpu_ms(ROWS) - await cpu_ms([]) for _ in during_turn(at_least=3)]}
+
+
 async def main() -> None:
     async with osprotocol.connect(URL):
-        finish({"cpu": statistics.median([await cpu_ms(ROWS) - await cpu_ms([]) for _ in range(REPEATS)])}, SUBJECT)
+        await serve_async([echoes], version_of(SUBJECT))
 
 
 asyncio.run(main())

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import math
-import statistics
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -14,12 +13,13 @@ from typing import IO
 from workload.contender import Contender, UnsupportedError
 from workload.process import resident_bytes
 from workload.scale import Scale
+from workload.turns import Samples, during_turn, elapsed_ms
 
 Figures = dict[str, float]
 
 CONCURRENCY = 100
 WARM_UP_CONCURRENCY = 20
-LEAST_RUNS = 20
+PARKED_VOTES_PER_TURN = 8
 LONG_RUN_STEPS = 1_000
 
 
@@ -28,76 +28,73 @@ async def warm_up(contender: Contender, scale: Scale) -> None:
     await closed_loop(lambda: contender.run(1), WARM_UP_CONCURRENCY, math.inf, scale.warm_up_s)
 
 
-async def latency(contender: Contender, scale: Scale) -> Figures:
-    """One-step runs, one after the other."""
-    await warm_up(contender, scale)
-    times_ms = []
-    deadline = time.perf_counter() + scale.latency_limit_s
-    while len(times_ms) < LEAST_RUNS or time.perf_counter() < deadline:
-        began = time.perf_counter()
-        await contender.run(1)
-        times_ms.append((time.perf_counter() - began) * 1000)
-    return {
-        "start_result_ms_p50": statistics.median(times_ms),
-        "start_result_ms_p95": statistics.quantiles(times_ms, n=20)[-1],
-    }
+class Turns:
+    """What an opened contender does in its turns."""
 
+    def __init__(self, contender: Contender, scale: Scale) -> None:
+        self._contender = contender
+        self._scale = scale
+        self._parked: list[str] = []
+        self.actions = [
+            self.latency,
+            self.throughput,
+            self.long_run,
+            self.votes_in_memory,
+            self.park,
+            self.votes_on_parked_runs,
+        ]
 
-async def throughput(contender: Contender, scale: Scale) -> Figures:
-    """Runs of one and of ten steps, 100 at once, each task starting the next when its former has finished."""
-    await warm_up(contender, scale)
-    limit_s = scale.throughput_limit_s
-    cpu_began = time.process_time()
-    runs, elapsed_s = await closed_loop(lambda: contender.run(1), CONCURRENCY, scale.one_step_runs, limit_s)
-    cpu_s = time.process_time() - cpu_began
-    ten_step_runs, ten_step_elapsed_s = await closed_loop(
-        lambda: contender.run(10), CONCURRENCY, scale.ten_step_runs, limit_s
-    )
-    return {
-        "one_step_runs_per_s_c100": runs / elapsed_s,
-        "cpu_ms_per_run": cpu_s * 1000 / runs,
-        "ten_step_steps_per_s_c100": ten_step_runs * 10 / ten_step_elapsed_s,
-    }
+    async def latency(self) -> Samples:
+        """One-step runs, one after the other."""
+        await self._contender.run(1)
+        return {"start_result_ms": [await elapsed_ms(self._contender.run(1)) for _ in during_turn(at_least=3)]}
 
+    async def throughput(self) -> Samples:
+        """Runs of one and of ten steps, 100 at once, each task starting the next when its former has finished."""
+        contender, scale = self._contender, self._scale
+        await warm_up(contender, scale)
+        limit_s = scale.throughput_limit_s
+        cpu_began = time.process_time()
+        runs, elapsed_s = await closed_loop(lambda: contender.run(1), CONCURRENCY, scale.one_step_runs, limit_s)
+        cpu_s = time.process_time() - cpu_began
+        ten_step_runs, ten_step_elapsed_s = await closed_loop(
+            lambda: contender.run(10), CONCURRENCY, scale.ten_step_runs, limit_s
+        )
+        return {
+            "one_step_runs_per_s_c100": [runs / elapsed_s],
+            "cpu_ms_per_run": [cpu_s * 1000 / runs],
+            "ten_step_steps_per_s_c100": [ten_step_runs * 10 / ten_step_elapsed_s],
+        }
 
-async def long_runs(contender: Contender, scale: Scale) -> Figures:
-    """One run of many steps with nothing else under way."""
-    await warm_up(contender, scale)
-    began = time.perf_counter()
-    await contender.run(LONG_RUN_STEPS)
-    return {f"one_run_{LONG_RUN_STEPS}_steps_per_s": LONG_RUN_STEPS / (time.perf_counter() - began)}
+    async def long_run(self) -> Samples:
+        """One run of many steps with nothing else under way."""
+        took_ms = await elapsed_ms(self._contender.run(LONG_RUN_STEPS))
+        return {f"one_run_{LONG_RUN_STEPS}_steps_per_s": [LONG_RUN_STEPS * 1000 / took_ms]}
 
+    async def votes_in_memory(self) -> Samples:
+        """From the vote to the result, one run at a time, while the run stays in memory."""
+        if not self._contender.can_linger:
+            raise UnsupportedError("its waiting runs never stay in memory")
+        times_ms = []
+        for _ in during_turn():
+            run_id = await self._contender.ask(linger=True)
+            await self._contender.wait_until_waiting(run_id)
+            times_ms.append(await elapsed_ms(self._contender.vote(run_id)))
+        return {"vote_finished_ms_p50_memory": times_ms}
 
-async def votes_in_memory(contender: Contender, scale: Scale) -> Figures:
-    """From the vote to the result, one run at a time, while the run stays in memory."""
-    if not contender.can_linger:
-        raise UnsupportedError("its waiting runs never stay in memory")
-    await warm_up(contender, scale)
-    times_ms = []
-    deadline = time.perf_counter() + scale.votes_limit_s
-    for _ in range(scale.votes):
-        run_id = await contender.ask(linger=True)
-        await contender.wait_until_waiting(run_id)
-        times_ms.append(await _timed_vote_ms(contender, run_id))
-        if time.perf_counter() > deadline:
-            break
-    return {"vote_finished_ms_p50_memory": statistics.median(times_ms)}
+    async def park(self, turns: int) -> Samples:
+        """Prepare the runs for that many turns of `votes_on_parked_runs`."""
+        if self._contender.can_park:
+            self._parked = [await self._contender.ask(linger=False) for _ in range(turns * PARKED_VOTES_PER_TURN)]
+            await self._contender.park(self._parked)
+        return {}
 
-
-async def votes_parked(contender: Contender, scale: Scale) -> Figures:
-    """From the vote to the result, one run at a time, after the run was unwound from memory."""
-    if not contender.can_park:
-        raise UnsupportedError("its waiting runs always stay in memory")
-    await warm_up(contender, scale)
-    run_ids = [await contender.ask(linger=False) for _ in range(scale.votes)]
-    await contender.park(run_ids)
-    deadline = time.perf_counter() + scale.votes_limit_s
-    times_ms = []
-    for run_id in run_ids:
-        times_ms.append(await _timed_vote_ms(contender, run_id))
-        if time.perf_counter() > deadline:
-            break
-    return {"vote_finished_ms_p50_parked": statistics.median(times_ms)}
+    async def votes_on_parked_runs(self) -> Samples:
+        """From the vote to the result, one run at a time, after the run was unwound from memory."""
+        if not self._contender.can_park:
+            raise UnsupportedError("its waiting runs always stay in memory")
+        times_ms = [await elapsed_ms(self._contender.vote(self._parked.pop(0))) for _ in range(PARKED_VOTES_PER_TURN)]
+        return {"vote_finished_ms_p50_parked": times_ms[1:]}
 
 
 async def fill_fleet(contender: Contender, scale: Scale, ids_file: Path) -> Figures:
@@ -159,12 +156,6 @@ async def _fill(contender: Contender, scale: Scale, ids: IO[str], count: int, li
 def _settled_bytes() -> int:
     gc.collect()
     return resident_bytes()
-
-
-async def _timed_vote_ms(contender: Contender, run_id: str) -> float:
-    began = time.perf_counter()
-    await contender.vote(run_id)
-    return (time.perf_counter() - began) * 1000
 
 
 async def closed_loop(

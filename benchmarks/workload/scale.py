@@ -9,12 +9,9 @@ class Scale(NamedTuple):
     """Counts and time limits of one measurement process."""
 
     warm_up_s: float
-    latency_limit_s: float
     one_step_runs: int
     ten_step_runs: int
     throughput_limit_s: float
-    votes: int
-    votes_limit_s: float
     fleet_warm_up_runs: int
     fleet_runs: int
     fleet_fill_limit_s: float
@@ -25,12 +22,9 @@ class Scale(NamedTuple):
 
 FULL = Scale(
     warm_up_s=0.3,
-    latency_limit_s=0.6,
     one_step_runs=20_000,
     ten_step_runs=3_000,
     throughput_limit_s=1.0,
-    votes=50,
-    votes_limit_s=1.0,
     fleet_warm_up_runs=200,
     fleet_runs=10_000,
     fleet_fill_limit_s=4.0,
@@ -41,12 +35,9 @@ FULL = Scale(
 
 QUICK = Scale(
     warm_up_s=0.1,
-    latency_limit_s=0.2,
     one_step_runs=1_000,
     ten_step_runs=20,
     throughput_limit_s=0.3,
-    votes=10,
-    votes_limit_s=0.3,
     fleet_warm_up_runs=20,
     fleet_runs=200,
     fleet_fill_limit_s=1.0,

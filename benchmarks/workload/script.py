@@ -1,8 +1,9 @@
-"""The command line of a contender's script: one phase in one process, one JSON object on standard output.
+"""The command line of a contender's script: one phase in one process.
 
     python osp_bench.py PHASE DIRECTORY SCALE VARIANT
 
-The first phase imports nothing that a plain program would not need, because its process start is timed.
+The phase `turns` serves `suite.turns`; the others print one JSON object.
+`first_result` imports nothing that a plain program would not need, because its process start is timed.
 """
 
 from __future__ import annotations
@@ -15,9 +16,7 @@ import time
 import traceback
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
-
-from workload.contender import UnsupportedError
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from workload.contender import Contender
@@ -50,20 +49,27 @@ async def _run(
 ) -> None:
     opened_at = time.perf_counter()
     await contender.open(directory)
-    report: dict[str, Any] = {"figures": {}, "notes": {}}
+    figures = {}
     if phase == "first_result":
         await contender.run(1)
+    elif phase == "turns":
+        await _take_turns(contender, scale, environment())
     else:
-        try:
-            report["figures"] = await _measure(contender, phase, directory, scale, opened_at)
-        except UnsupportedError as reason:
-            report["notes"][phase] = str(reason)
-        report["environment"] = environment()
-    print(json.dumps(report), flush=True)
+        figures = await _measure_fleet(contender, phase, directory, scale, opened_at)
+    print(json.dumps(figures), flush=True)
     await asyncio.wait_for(contender.close(), CLOSE_LIMIT_S)
 
 
-async def _measure(
+async def _take_turns(contender: Contender, scale_name: str, versions: dict[str, str]) -> None:
+    from workload import measure, turns
+    from workload.scale import BY_NAME
+
+    scale = BY_NAME[scale_name]
+    await measure.warm_up(contender, scale)
+    await turns.serve_async(measure.Turns(contender, scale).actions, versions)
+
+
+async def _measure_fleet(
     contender: Contender, phase: str, directory: Path, scale_name: str, opened_at: float
 ) -> dict[str, float]:
     from workload import measure
@@ -72,13 +78,4 @@ async def _measure(
     scale = BY_NAME[scale_name]
     if phase == "fill_fleet":
         return await measure.fill_fleet(contender, scale, directory / IDS_FILE)
-    if phase == "restart_fleet":
-        return await measure.restart_fleet(contender, scale, directory / IDS_FILE, opened_at)
-    phases = {
-        "latency": measure.latency,
-        "throughput": measure.throughput,
-        "long_runs": measure.long_runs,
-        "votes_in_memory": measure.votes_in_memory,
-        "votes_parked": measure.votes_parked,
-    }
-    return await phases[phase](contender, scale)
+    return await measure.restart_fleet(contender, scale, directory / IDS_FILE, opened_at)
