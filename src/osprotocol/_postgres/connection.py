@@ -44,7 +44,7 @@ _SETTINGS: dict[str, Any] = {
     "fallback_application_name": "osprotocol",
 }
 """Unless the URL says something else."""
-_GROWTH_CHECK_S = 0.02
+_GROWTH_CHECK_S = 0.1
 """How long a connection waits for answers, in all, between two checks of whether the tables have outgrown its plans."""
 _MOST_UNSENT_BYTES = 8 << 20
 """libpq copies what one round trip sends, and never shrinks that buffer."""
