@@ -13,6 +13,7 @@ from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._postgres.arrays import numbers
 from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.new_runs import NewRuns
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.reader import with_requests
 from osprotocol._postgres.replication import Replication
@@ -72,6 +73,8 @@ class Follower(ABC):
         self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
         self.has_external_commits = True
         self.ready = 0
+        self.predicted: RunState | None = None
+        self._new_runs = NewRuns()
         self.due_at: int | None = None
         self.external_commits = self.deletions = self.commits = self.failovers = self.losses = 0
         self._replication = Replication()
@@ -113,8 +116,9 @@ class Follower(ABC):
         wanted = self._watched_among(set(touched), is_served=may_call_back)
         states, events = self._read_since(connection, self._last_seen(wanted, touched))
         work = _work_for_us(connection, payload, is_served=is_served)
-        is_waiting_client = wanted and self.owner is None and self.interest.is_waiting()
-        if is_waiting_client:
+        if not (wanted or has_deleted) and self._is_taken_by_others(connection, work):
+            return
+        if wanted and self._is_waiting_client():
             self.follow()
 
         with self.lock:
@@ -124,10 +128,23 @@ class Follower(ABC):
                 work = work.estimated_from(self._count_new(touched))
             for key, state in states.items():
                 self._queue_change(state, events.get(key, []))
-            self._add_work(work)
+            self._add_work(work, payload)
             self.deletions += has_deleted or len(states) < len(wanted)
         self._scanned = scanned
         self.wake_readers()
+
+    def _is_waiting_client(self) -> bool:
+        return self.owner is None and self.interest.is_waiting()
+
+    def _is_taken_by_others(self, connection: Connection, work: _Work) -> bool:
+        """Return whether nothing is left of the runs that piled up while a worker lagged. A search would cost more.
+
+        A single run is not checked: the worker would then lose every race for one, and never get its share.
+        """
+        is_only_runs = work.due_at is None and not work.may_affect_workers
+        if not is_only_runs or work.ready == 1 or not self.interest.may_lag():
+            return False
+        return not work.ready or not connection.rows("any_ready_run")
 
     def _signal_threads(self, runs: Iterable[int]) -> None:
         """Wake the threads that wait for one of these runs."""
@@ -142,7 +159,9 @@ class Follower(ABC):
         """Return the event after which to read each run. One that is new here is read from its first change."""
         return {key: self._seen_event_by_run.get(key, first_by_run[key] - 1) for key in runs}
 
-    def _add_work(self, work: _Work) -> None:
+    def _add_work(self, work: _Work, payload: NotifyPayload | None) -> None:
+        if work.ready:
+            self.predicted = None if payload is None or self.ready else self._new_runs.predict(payload)
         self.ready += work.ready
         self.due_at = min((at for at in (self.due_at, work.due_at) if at is not None), default=None)
         if work.may_affect_workers:

@@ -33,6 +33,8 @@ _CHECK_EVERY_S: Final = 5.0
 """The polling interval with notifications: a process may be killed between its commit and its notification."""
 _FOLLOW_EVERY_S: Final = 0.005
 """How often the watermark is advanced while an older transaction holds it back; less often the longer that lasts."""
+_LAG_S: Final = 0.03
+"""How long a process that `may_lag` lets notifications pile up. With its search and claim, a run waits under 50 ms."""
 _AGAIN_S: Final = 0.5
 _LINGER_S: Final = 2.0
 """How long it keeps listening after it was last needed."""
@@ -55,6 +57,7 @@ class NotificationListener:
         on_readable: called when the watermark has advanced.
         on_rest: called regularly while it rests.
         is_needed: returns whether anything in the process works or waits.
+        may_lag: returns whether the next notifications can wait a moment, to be handled together.
         own_backends: returns the other server processes whose notifications are this process's own.
 
     Attributes:
@@ -75,6 +78,7 @@ class NotificationListener:
         on_readable: Callable[[], None],
         on_rest: Callable[[], None],
         is_needed: Callable[[], bool],
+        may_lag: Callable[[], bool],
         own_backends: Callable[[], set[int]],
     ) -> None:
         self._address = address
@@ -85,6 +89,7 @@ class NotificationListener:
         self._on_readable = on_readable
         self._on_rest = on_rest
         self._is_needed = is_needed
+        self._may_lag = may_lag
         self._own_backends = own_backends
         self.is_resting = True
         self._awake_until = 0.0
@@ -204,14 +209,21 @@ class NotificationListener:
             self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _POLL_EVERY_S)
             if has_moved:
                 self._on_readable()
-        # Last, because any statement takes notifications off the socket.
+        self._receive(connection)  # last, because any statement takes notifications off the socket
+
+    def _receive(self, connection: Connection) -> None:
+        """Wait for notifications until something else is due, and handle them."""
         payload = self._listen(connection)
         if payload is None:
             self._wait((self._wakeup.fileno(), connection.session.fileno()), self._pause_s())
+            payload = self._listen(connection)
+        if payload is None:
             return
         if payload.has_workers:
             self._beat_at = 0.0
         self._on_changes(connection, payload, False)
+        if self._may_lag():
+            self._wait((self._wakeup.fileno(),), min(_LAG_S, self._pause_s()))
 
     def _open(self) -> Connection:
         connection = self._connection = self._connect()
@@ -225,8 +237,11 @@ class NotificationListener:
 
     def _listen(self, connection: Connection) -> NotifyPayload | None:
         """Return the merged notifications of other processes since the last call."""
+        notifications = list(connection.notifications())
+        if not notifications:
+            return None
         own = {connection.backend, *self._own_backends()}
-        received = [text for backend, text in connection.notifications() if backend not in own]
+        received = [text for backend, text in notifications if backend not in own]
         if not received:
             return None
         payload = NotifyPayload()

@@ -39,12 +39,12 @@ class NotifyPayload:
 
     def concerns(self, names: Iterable[str]) -> bool:
         """Return whether it may be about one of these workflows."""
-        return _ANY_WORKFLOW in self.workflows or not self.workflows.isdisjoint(map(_checksum, names))
+        return _ANY_WORKFLOW in self.workflows or not self.workflows.isdisjoint(_checksums(frozenset(names)))
 
     def note_ready(self, state: RunState) -> None:
         """Add a run that has not changed, and that a worker may have missed."""
         self.ready += 1
-        self.workflows.add(_checksum(state.queue or state.workflow))
+        self.workflows.add(lane_checksum(state))
 
     def note_held(self, ready_at: int | None, due_at: int | None) -> None:
         """Add a run that was locked, so that a worker may have skipped it or its timer."""
@@ -57,7 +57,7 @@ class NotifyPayload:
         """Add a changed run, with the number of its first new event."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
         self.ready += state.ready_at is not None
-        self.workflows.add(_checksum(state.queue or state.workflow))
+        self.workflows.add(lane_checksum(state))
         self._note_due(state.timer_at if state.expires_at or state.keep_us else state.due_at)
 
     def _note_due(self, at: int | None) -> None:
@@ -96,6 +96,16 @@ def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
         workflows = set(runs[0][1]) if runs and isinstance(runs[0][1], list) else set()
         merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers, workflows=workflows))
     return merged
+
+
+def lane_checksum(state: RunState) -> int:
+    """Return what stands for a run in `NotifyPayload.workflows`."""
+    return _checksum(state.queue or state.workflow)
+
+
+@lru_cache(16)
+def _checksums(names: frozenset[str]) -> frozenset[int]:
+    return frozenset(map(_checksum, names))
 
 
 @lru_cache(4_096)

@@ -134,16 +134,16 @@ class Statement:
         """Nothing was added."""
         return not self._parts
 
-    def finished(self, schema: str, unless: tuple[str, str] | None, *, is_synced: bool) -> Call:
+    def finished(self, schema: str, unless: tuple[str, ...] | None, *, is_synced: bool) -> Call:
         """The statement, which returns no row if it has written nothing.
 
         Args:
             schema: where the tables are.
-            unless: a query and its argument. If that finds a row, nothing is written.
+            unless: a query and its arguments. If that finds a row, nothing is written.
             is_synced: whether the commit waits until it is on the disk.
         """
-        sql = _sql_of(tuple(self._parts), schema, unless and unless[0], is_synced, bool(self._still))
-        first = [unless[1].encode()] if unless else []
+        sql = _sql_of(tuple(self._parts), schema, unless[0] if unless else None, is_synced, bool(self._still))
+        first = [argument.encode() for argument in unless[1:]] if unless else []
         still = [numbers(self._still)] if self._still else []
         return Call(sql, Binary([*first, *self._arguments, *cells([self._known], [True]), *still]))
 
@@ -154,7 +154,11 @@ def _sql_of(
 ) -> str:
     parts, used, condition = [], 0, ""
     if unless is not None:
-        parts, used = [f"obstacles AS MATERIALIZED ({QUERIES[unless].replace('?', '$1::text')})"], 1
+        query = QUERIES[unless]
+        used = query.count("?")
+        for number in range(1, used + 1):
+            query = query.replace("?", f"${number}::text", 1)
+        parts.append(f"obstacles AS MATERIALIZED ({query})")
         condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
     for part, is_single in chosen:
         name, columns, kinds = part.name, part.columns, enumerate(part.are_numbers, used + 1)

@@ -121,6 +121,7 @@ class Store(Follower):
             on_readable=self.wake_readers,
             on_rest=self._rest,
             is_needed=lambda: self.interest.is_waiting(),
+            may_lag=lambda: self.interest.may_lag() and not self.signal_by_run,
             own_backends=self._writers.backends,
         )
         self._indexes = IndexBuilder(address, self._queries)
@@ -238,7 +239,7 @@ class Store(Follower):
     def _begin_try(self, connection: Connection, operations: list[Operation], precautions: _Precautions) -> _Try:
         transaction = PostgresTransaction(connection, self.address.schema, self._keys, self.owned, self.clock.now())
         begun_at_s = monotonic_s()
-        transaction.may_assume = precautions.may_assume
+        transaction.may_assume = precautions.may_assume and not self._queries.lacks_indexes  # its check needs them
         transaction.takes_turn = begun_at_s < self._takes_turns_until_s
         return _Try(transaction, operations, begun_at_s)
 
@@ -259,6 +260,8 @@ class Store(Follower):
         if committed is not None:
             connection.end("ROLLBACK")
             transaction = current.transaction = committed.restored()
+            if transaction.predicted is not None:
+                transaction.identify_predicted(connection.rows("identity_of_run", (transaction.predicted,)))
             gaps = self._read_gaps(connection, transaction)
             unsent = transaction.notify_payload(self.owner)
         else:
@@ -308,8 +311,11 @@ class Store(Follower):
         payload, last = transaction.notify_payload(self.owner), transaction.last_statement(is_synced=self._is_synced)
         if (sending := self.sending) is not None:
             sending.set()
+        written: Result | None
+        if transaction.predicted is not None and last is not None:
+            written, is_notified = transaction.commit_predicted(last), False
         # Behind a pooler, our own notifications could not be distinguished from those of others.
-        if payload is None or not payload.is_urgent or (connection.is_pooled and not self.is_resting):
+        elif payload is None or not payload.is_urgent or (connection.is_pooled and not self.is_resting):
             written, is_notified = connection.commit(last)
         else:
             written, is_notified = self._commit_and_notify(connection, last, payload)
@@ -339,6 +345,8 @@ class Store(Follower):
                 self._newest_written = key, events[-1].number, events[-1].at
             if events or key in group.external_changes:
                 self._remember(state)
+        if transaction.claimed and (found := transaction.last_found) is not None:
+            self._new_runs.learn(found)
         if transaction.has_deleted:
             self._newest_seen = 0, 0
 

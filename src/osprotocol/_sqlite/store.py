@@ -108,6 +108,7 @@ class Store:
         self.has_external_commits = True
         self._errors = ErrorLog()
         self.ready = 0
+        self.predicted: RunState | None = None  # a search costs no round trip here
         self.due_at: int | None = None
         self.external_commits = 0
         self.interest = Interest()

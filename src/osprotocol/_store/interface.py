@@ -119,6 +119,10 @@ class Interest:
         """As `is_interested`, but the handles of finished runs do not count."""
         return True
 
+    def may_lag(self) -> bool:
+        """Return whether nothing is likely to be lost by noticing the next commits a moment later."""
+        return False
+
     def workflows(self, *, with_callbacks: bool = False) -> Iterable[str] | None:
         """Return the workflows whose runs it may execute, or only those with callbacks; None for any."""
         return None
@@ -141,6 +145,7 @@ class Store(Protocol):
         interest: which changes by other processes matter to this one.
         has_external_commits: another process has committed since this was set to False.
         ready: about how many runs other processes have left unclaimed since this was set to 0.
+        predicted: the likely state of that run, if it is a single new one. It has no id yet.
         due_at: the earliest due instant among the runs that other processes changed since this was set to None.
         external_commits, deletions, commits: count commits of other processes, deletions of runs, and own commits
         failovers, losses: count changes of the server, and those that lost events which this process has seen.
@@ -155,6 +160,7 @@ class Store(Protocol):
     interest: Interest
     has_external_commits: bool
     ready: int
+    predicted: RunState | None
     due_at: int | None
     external_commits: int
     deletions: int

@@ -405,6 +405,10 @@ class Transaction(ABC):
         """As `keys`, for a query that seldom finds any. A store may assume none, and retry the batch if wrong."""
         return self.keys(query, argument)
 
+    def assume_ready(self, predicted: RunState) -> bool:
+        """Return whether a `Store.predicted` run can be claimed unread. A wrong prediction retries the batch."""
+        return False
+
     # ------------------------------------------------------------------ writing
 
     @abstractmethod
