@@ -270,6 +270,6 @@ async def test_the_look_for_other_workers_logs_its_error_and_continues(faults: F
     monkeypatch.setattr(membership, "_TAKEOVER_S", 0.001)
     monkeypatch.setattr(membership, "_ALONE_S", 0.001)
     async with testing.connect(autojump=False):
-        faults.inject(membership, "own_definitions", error=lambda text: StoreError("runs.db", text))
+        faults.inject(membership.Membership, "_publish_workflows", error=lambda text: StoreError("runs.db", text))
         await until(lambda: faults.raised >= 3)
         assert faults.logged == 1

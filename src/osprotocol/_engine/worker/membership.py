@@ -22,6 +22,7 @@ from osprotocol._engine.worker.versions import (
     wake_for_messages,
 )
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
@@ -62,6 +63,7 @@ class Membership:
         self._seen_at = 0
         self._abandoned = 0
         self._definitions: dict[str, Definition] = {}
+        self._current_definitions = WorkflowCache(lambda _: own_definitions(worker))
         self._peer_facts: list[Any] = []
         self._namesakes: set[tuple[str, str]] = set()
         self._living: list[Peer] = []
@@ -182,7 +184,7 @@ class Membership:
 
     def _publish_workflows(self) -> None:
         """Publish the workflows that were defined since the last check: runs may be waiting for exactly those."""
-        definitions = own_definitions(self._worker)
+        definitions = self._current_definitions.get(self._worker.stores_schedules, self._worker.claimer.selected)
         if definitions != self._definitions:
             self._definitions = definitions
             publish_secrets(self._worker)
