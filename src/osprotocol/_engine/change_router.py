@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import chain
 
 from osprotocol._engine.listeners import Listeners
@@ -11,12 +12,12 @@ from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._engine.workflow_cache import WorkflowCache, Workflows
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.change_feed import ChangeFeed
 from osprotocol._store.interface import Interest, Reader, WriteWatcher
 from osprotocol._store.transaction import Change
 from osprotocol.engine import Listener
-from osprotocol.workflow import known_workflows
 
 
 class ChangeRouter(Interest):
@@ -45,6 +46,8 @@ class ChangeRouter(Interest):
         self._deletions = self._external_commits = self._failovers = self._losses = 0
         self._outdated: set[int] = set()
         self._is_reloading = False
+        self._served = WorkflowCache(partial(self._names_served, with_callbacks=False))
+        self._called_back = WorkflowCache(partial(self._names_served, with_callbacks=True))
         self.on_failover: list[Callable[[], None]] = []
         self.listeners = Listeners()
         self.membership: Membership | None = None
@@ -60,12 +63,24 @@ class ChangeRouter(Interest):
             return True
         return self.listeners.has_unfinished()
 
+    def may_lag(self) -> bool:
+        worker = self._worker
+        if not worker.claimer.is_outpaced or worker.attempts or worker.warm.copies:
+            return False
+        return not (self._subscribers or self.listeners or worker.callbacks.has_runs_with_functions)
+
     def workflows(self, *, with_callbacks: bool = False) -> Iterable[str] | None:
         if with_callbacks and not self._worker.callbacks.may_call:
             return ()
-        served = filter(self._worker.serves, known_workflows().copy().values())
-        names = (one.name for one in served if not with_callbacks or one.options.has_functions)
-        return None if self._worker.queues is None else chain(names, self._worker.queues)
+        return (self._called_back if with_callbacks else self._served).get(self._worker.queues)
+
+    def _names_served(self, workflows: Workflows, *, with_callbacks: bool) -> frozenset[str] | None:
+        """Return the worker's queues and the workflows in them; None if it serves all."""
+        if self._worker.queues is None:
+            return None
+        served = filter(self._worker.serves, workflows.values())
+        names = (workflow.name for workflow in served if workflow.options.has_functions or not with_callbacks)
+        return frozenset(chain(names, self._worker.queues))
 
     def watch(self, key: int, listener: Listener | None) -> None:
         """Call a listener with each update of a run, and start following other processes' commits."""
@@ -167,8 +182,9 @@ class ChangeRouter(Interest):
             if self._worker.accepts:
                 self._timers.note(due_at)
         if store.ready:
+            predicted = store.predicted  # first: if another run is announced meanwhile, `ready` shows it
             ready, store.ready = store.ready, 0
-            self._worker.claimer.on_ready(ready)
+            self._worker.claimer.on_announced(ready, predicted if ready == 1 else None)
 
     def notify_deleted(self) -> None:
         """End the listeners of deleted runs, which would otherwise wait forever."""

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
 from contextvars import Context
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
+from osprotocol._engine.workflow_cache import WorkflowCache, Workflows
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import Wait
 from osprotocol._runtime.core.claim import Claim
@@ -23,6 +25,21 @@ _PATIENCE_S = 0.5
 
 Room = dict[str | Slots, int]
 """What can still be booked, in microseconds: for the tasks of a pool, or for a crowded workflow."""
+
+
+class SharedRoom(NamedTuple):
+    """Workflows whose runs fit whenever those of the `example` do: the tasks of a pool, or one crowded workflow."""
+
+    example: str
+    workflows: frozenset[str]
+
+
+def _tasks_by_pool(workflows: Workflows) -> dict[str, SharedRoom]:
+    names_by_pool = defaultdict[str, list[str]](list)
+    for name, workflow in workflows.items():
+        if workflow._pool:
+            names_by_pool[workflow._pool].append(name)
+    return {pool: SharedRoom(names[0], frozenset(names)) for pool, names in names_by_pool.items()}
 
 
 class Capacity:
@@ -46,6 +63,7 @@ class Capacity:
         self.crowded: dict[str, Slots] = {}
         self.workflow_by_run: dict[int, str] = {}
         self._expected_us: dict[str, int] = {}
+        self._tasks_by_pool = WorkflowCache(_tasks_by_pool)
         self._seen: set[Wait] = set()
         self._is_checking = False
 
@@ -60,10 +78,10 @@ class Capacity:
         """Return False if a run of the workflow surely fits, which is quicker than `fits`. From any thread."""
         return bool(self.crowded) or workflow._pool in self.scarce
 
-    def limited_workflows(self) -> set[str]:
+    def limited_workflows(self) -> list[SharedRoom]:
         """Return the workflows whose runs need a scarce pool. From any thread."""
-        known = known_workflows().copy()
-        return {name for name, workflow in known.items() if workflow._pool in self.scarce or name in self.crowded}
+        tasks = [group for pool, group in self._tasks_by_pool.get().items() if pool in self.scarce]
+        return tasks + [SharedRoom(name, frozenset([name])) for name in list(self.crowded)]
 
     def fits(self, name: str, room: Room, *, books: bool = False) -> bool:
         """Return whether a run of a workflow can begin. `room` is empty at first. From any thread."""

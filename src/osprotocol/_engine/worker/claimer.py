@@ -11,12 +11,13 @@ from typing import Any, NamedTuple
 from osprotocol._engine.runs import admission, new_code, overflow
 from osprotocol._engine.runs.compat import old_workers
 from osprotocol._engine.worker import deployed_limits
-from osprotocol._engine.worker.capacity import Capacity, Room
+from osprotocol._engine.worker.capacity import Capacity, Room, SharedRoom
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.queue_rotation import QueueRotation
 from osprotocol._engine.worker.ready_runs import Lanes, Ready, Search
 from osprotocol._engine.worker.warm_runs import WarmRuns
+from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
@@ -29,12 +30,15 @@ from osprotocol._store.interface import CommitBatch
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
+from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.json import digest, encode
 from osprotocol.errors import FencedError, OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
 
 _RETRY_S = 0.2
 _WORTH_A_COMMIT = 50
+_OUTPACED_AFTER = 2
+"""So many announcements in a row without a run for this worker show that others take the runs first."""
 
 
 class _Remaining(NamedTuple):
@@ -129,8 +133,11 @@ class Claimer:
         self._share = FairShare(host.loop, self._search_again)
         self.capacity = Capacity(host, self._on_room, self._is_in_the_way)
         self._room: tuple[Transaction | None, Room] = None, {}
-        self._without_room: Collection[str] = ()
+        self._without_room: Collection[SharedRoom] = ()
         self._portion = self._most_at_once
+        self._lanes = WorkflowCache(lambda workflows: Lanes.of_queues(workflows, host.queues))
+        self._predicted: RunState | None = None
+        self._announcements_since_claim = 0
 
     # ------------------------------------------------------------ on the event loop
 
@@ -153,6 +160,20 @@ class Claimer:
         self._share.grant(runs, is_drained=self._is_drained)
         self._search_again()
 
+    def on_announced(self, runs: int, predicted: RunState | None) -> None:
+        """As `on_ready`, for the runs of other processes. One that is `predicted` may need no search."""
+        is_only_ready_run = self._is_drained and not self._share.is_waiting
+        is_likely_ours = is_only_ready_run and not self.is_outpaced
+        self._announcements_since_claim += 1
+        self.on_ready(runs)
+        if is_likely_ours and self._is_searching:
+            self._predicted = predicted
+
+    @property
+    def is_outpaced(self) -> bool:
+        """Whether other workers have been taking the ready runs before this one. From any thread."""
+        return self._announcements_since_claim >= _OUTPACED_AFTER and bool(self._share.costs)
+
     def reread_pauses(self) -> None:
         """Read the pauses in the next commit."""
         if self._host.accepts:
@@ -164,10 +185,10 @@ class Claimer:
 
     def _on_room(self) -> None:
         """Search again if a workflow fits that the last search has left out."""
+        if self.backlog or self._is_searching:
+            return
         room: Room = {}
-        if not (self.backlog or self._is_searching) and any(
-            self.capacity.fits(one, room) for one in self._without_room
-        ):
+        if any(self.capacity.fits(group.example, room) for group in self._without_room):
             self._search_again()
 
     def _is_in_the_way(self, attempt: Attempt) -> bool:
@@ -195,6 +216,7 @@ class Claimer:
         self.capacity.workflow_by_run[state.key] = state.workflow
         if has_waited:
             return
+        self._announcements_since_claim = 0
         if state.deaths:
             self._suspects.on_started(state)
         elif self._share.costs:
@@ -222,6 +244,7 @@ class Claimer:
 
     def _claimed_ready(self, operation: Operation) -> None:
         self._is_searching = False
+        self._predicted = None
         if operation.error is not None:
             self.backlog = True
             self._host.loop.call_later(_RETRY_S, self.claim_more)
@@ -385,7 +408,8 @@ class Claimer:
         return self._share.credit(is_drained=is_drained) - spent
 
     def _claim_ready(self, transaction: Transaction) -> _Remaining:
-        """Fill the free slots: choose the lanes, search them, and claim the crash suspects and then the other runs."""
+        """Fill the free slots with the ready runs."""
+        predicted, self._predicted = self._predicted, None  # a second try searches
         self._without_room = ()
         if not self._host.accepts or not self._is_registered(transaction):
             return _Remaining()
@@ -393,15 +417,37 @@ class Claimer:
         if slots <= 0:
             return _Remaining(has_more=True)  # the search is still to be done
 
-        costs = self._share.costs
         credit = self._credit_in(transaction)
-        served = Lanes.of_queues(self._host.queues)
+        if predicted is not None and (found := self._assume_found(transaction, predicted)) is not None:
+            return self._claim_found(transaction, found, credit, may_lack_room=True)
+        return self._search_and_claim(transaction, slots, credit)
+
+    def _assume_found(self, transaction: Transaction, predicted: RunState) -> Ready | None:
+        """Return a predicted run as the result of a search; None if its claim could do more than give it an owner."""
+        workflow = known_workflows().get(predicted.workflow)
+        if workflow is None or workflow.options.limit is not None or _is_other_version(predicted, workflow):
+            return None
+        queue = predicted.queue or workflow.queue
+        if self.pauses or not self._serves(workflow.name, queue) or predicted.key in self._host.attempts:
+            return None
+        if current_tracer() is not None:
+            return None  # the claim would begin the run's trace, which needs its id
+        if not transaction.assume_ready(predicted):
+            return None
+        if self.rotation is not None:
+            self.rotation.begin_search(())
+        return Ready([predicted.key], has_more=False, has_suspects=False, queues=[queue])
+
+    def _search_and_claim(self, transaction: Transaction, slots: int, credit: float) -> _Remaining:
+        """Choose the lanes, search them, and claim the crash suspects and then the other runs."""
+        costs = self._share.costs
+        served = self._lanes.get(self._host.queues)
         lanes = served if credit > 0 else served.only_free(costs)
         has_left_lanes = lanes != served
         if not lanes.names:
             return _Remaining(has_left=has_left_lanes)
         limited = self.capacity.limited_workflows()
-        self._without_room = {name for name in limited if not self._fits(transaction, name, books=False)}
+        self._without_room = [group for group in limited if not self._fits(transaction, group.example, books=False)]
 
         most = min(lanes.affordable_runs(slots, credit, costs), self._portion)
         found = self._search(transaction, lanes, UNSUSPECTED, most)
@@ -459,15 +505,16 @@ class Claimer:
 
     def _search(self, transaction: Transaction, lanes: Lanes, deaths: range, most: int) -> Ready:
         """Return the oldest ready runs in the lanes, except those without room, paused, left to others or damaged."""
-        if self._without_room:
-            lanes = lanes.only_workflows(lambda name: name not in self._without_room)
+        for group in self._without_room:
+            lanes = lanes.without_workflows(group.workflows)
         if self.pauses:
             lanes = lanes.only_unpaused(transaction, self.pauses)
         skipped = [*self._host.left.copy(), *self.unusable]
         search = Search(lanes, self.selected, deaths, skipped, most)
         if self.rotation is None:
             return search.run(transaction)
-        return search.run_in_turn(transaction, self.rotation.begin_search(self._without_room))
+        queues = self.rotation.begin_search([group.example for group in self._without_room])
+        return search.run_in_turn(transaction, queues)
 
     def claim(self, transaction: Transaction, key: int) -> None:
         """Claim a run: change its owner and epoch, and read its journal if that is short, in this transaction."""

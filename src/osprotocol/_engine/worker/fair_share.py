@@ -86,6 +86,11 @@ class FairShare:
         self._credit += cost
         return cost > 0 and self._pause is not None
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether runs were left to other workers, and may still be ready."""
+        return self._pause is not None
+
     def wait(self, lag_s: float) -> None:
         """Start the pause after leaving runs to other workers, which may need `lag_s` to notice them."""
         if self._pause is None:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from itertools import filterfalse, repeat
 from math import ceil
 from typing import Any, NamedTuple
 
+from osprotocol._engine.workflow_cache import Workflows
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
@@ -19,20 +21,22 @@ class Lanes(NamedTuple):
         workflows: the workflows to look for among the runs whose start chose no queue.
         queues: the chosen queues to look in; None for all.
         workflows_in_queues: the workflows to look for in those queues.
+        declared_queues: a JSON object with the queue that each workflow declares.
     """
 
     workflows: list[str]
     queues: list[str] | None
     workflows_in_queues: list[str]
+    declared_queues: str
 
     @classmethod
-    def of_queues(cls, queues: Collection[str] | None) -> Lanes:
-        """Return the lanes of a worker in this process that serves these queues; None for all."""
-        known = known_workflows().copy()  # another thread may be importing workflows
+    def of_queues(cls, known: Workflows, queues: Collection[str] | None) -> Lanes:
+        """Return the lanes of a worker that serves these queues; None for all."""
+        declared = encode({name: workflow.queue for name, workflow in known.items()})
         if queues is None:
-            return cls(list(known), None, list(known))
+            return cls(list(known), None, list(known), declared)
         served = [name for name, workflow in known.items() if workflow.queue in queues]
-        return cls(served, list(queues), list(known))
+        return cls(served, list(queues), list(known), declared)
 
     @property
     def names(self) -> list[str]:
@@ -43,13 +47,20 @@ class Lanes(NamedTuple):
         """Return the lanes that cost no credit, because no other worker serves them."""
         workflows = [name for name in self.workflows if name not in costs]
         queues = self.queues and [queue for queue in self.queues if queue not in costs]
-        return Lanes(workflows, queues, self.workflows_in_queues)
+        return self._replace(workflows=workflows, queues=queues)
 
-    def only_workflows(self, is_wanted: Callable[[str], bool]) -> Lanes:
+    def only_workflows(self, names: frozenset[str]) -> Lanes:
         """Return the lanes of some workflows, in whichever queue."""
         return self._replace(
-            workflows=list(filter(is_wanted, self.workflows)),
-            workflows_in_queues=list(filter(is_wanted, self.workflows_in_queues)),
+            workflows=list(filter(names.__contains__, self.workflows)),
+            workflows_in_queues=list(filter(names.__contains__, self.workflows_in_queues)),
+        )
+
+    def without_workflows(self, names: frozenset[str]) -> Lanes:
+        """Return the lanes of all other workflows."""
+        return self._replace(
+            workflows=list(filterfalse(names.__contains__, self.workflows)),
+            workflows_in_queues=list(filterfalse(names.__contains__, self.workflows_in_queues)),
         )
 
     def only_unpaused(self, transaction: Transaction, pauses: Pauses) -> Lanes:
@@ -58,7 +69,7 @@ class Lanes(NamedTuple):
         if queues is None:  # the worker of a test has all queues
             queues = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
         paused = {name for name, workflow in known_workflows().copy().items() if pauses.holding(name, workflow.queue)}
-        return Lanes(
+        return self._replace(
             workflows=[name for name in self.workflows if name not in paused],
             queues=pauses.others("queue", queues),
             workflows_in_queues=pauses.others("workflow", self.workflows_in_queues),
@@ -66,7 +77,7 @@ class Lanes(NamedTuple):
 
     def affordable_runs(self, slots: int, credit: float, costs: Mapping[str, int]) -> int:
         """Return how many of the slots the credit can fill, if all runs come from the cheapest lane."""
-        cheapest = min(costs.get(name, 0) for name in self.names) if costs else 0
+        cheapest = min(map(costs.get, self.names, repeat(0))) if costs else 0
         if cheapest == 0 or credit >= slots * cheapest:
             return slots
         return ceil(credit / cheapest)
@@ -118,10 +129,8 @@ class Search(NamedTuple):
     def run_in_turn(self, transaction: Transaction, queues: list[str]) -> Ready:
         """Find the oldest run of each queue in this order, then the second oldest, and so on, with one query."""
         assert self.selected is None
-        known = known_workflows()
-        queue_by_workflow = {name: known[name].queue for name in self.lanes.workflows}
         [(found, has_more, has_suspects)] = transaction.rows(
-            "ready_in_turn", *self._parameters(self.lanes), encode(queues), encode(queue_by_workflow)
+            "ready_in_turn", *self._parameters(self.lanes), encode(queues), self.lanes.declared_queues
         )
         in_turn = sorted(decode(found))
         return Ready(
@@ -135,9 +144,9 @@ class Search(NamedTuple):
         selected = self.selected
         if selected is None:
             return transaction.rows("ready_runs", *self._parameters(self.lanes))
-        own = self.lanes.only_workflows(lambda name: name in selected)
+        own = self.lanes.only_workflows(selected)
         rows = transaction.rows("ready_runs", *self._parameters(own))
-        others = self.lanes.only_workflows(lambda name: name not in selected)
+        others = self.lanes.without_workflows(selected)
         if others.workflows_in_queues:
             rows += transaction.rows("ready_children", *self._parameters(others), encode(list(selected)))
         return rows

@@ -291,7 +291,8 @@ class Worker:
             if claim not in self._releasing:
                 return
             state = transaction.state(claimed.key)
-            is_ours = state.id == claimed.id and state.owner == self.key and state.epoch == claimed.epoch
+            is_same_run = claimed.id in (state.id, "")  # a predicted run has no id until its claim is acknowledged
+            is_ours = is_same_run and state.owner == self.key and state.epoch == claimed.epoch
             if is_ours and not state.is_final:
                 command = c.Yield(state.epoch, state.event, release=True, runnable=True, is_lost=state.executing)
                 transaction.apply(state.key, command)

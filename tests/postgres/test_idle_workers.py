@@ -1,0 +1,86 @@
+"""An idle worker that others outpace lets notifications pile up for a moment, and misses no run."""
+
+import asyncio
+import threading
+from contextlib import asynccontextmanager, closing
+
+import pytest
+
+from osprotocol import connect, task
+from osprotocol._lifecycle.state import RunState
+from osprotocol._postgres import listener
+from osprotocol._postgres.notify_payload import NotifyPayload
+from tests.postgres import test_traffic
+from tests.processes.waiting import until
+
+pytestmark = pytest.mark.postgres
+database, url, only_when_told = test_traffic.database, test_traffic.url, test_traffic.only_when_told
+
+
+@task(name="idle.mail")
+async def mail(number: int) -> int:
+    return number
+
+
+async def lose_races(engine, count=2):
+    for _ in range(count):
+        engine.worker.claimer.on_announced(1, None)
+        await engine.writer.drain()
+
+
+@asynccontextmanager
+async def outpaced(url):
+    """Yield the engine of a worker whose quicker peer is full by now."""
+    async with connect(url) as peer, connect(url) as client:
+        peer._engine.worker.claimer.free_slots = 0
+        await until(lambda: client._engine.worker.claimer._share.costs)
+        await lose_races(client._engine)
+        assert client._engine.router.may_lag()
+        yield client._engine
+
+
+def test_the_lag_leaves_time_for_a_claim_within_50_ms():
+    assert listener._LAG_S <= 0.03
+
+
+async def test_the_only_worker_never_lags(url):
+    async with connect(url) as client:
+        await lose_races(client._engine, 5)
+        assert not client._engine.router.may_lag()
+
+
+async def test_a_worker_that_somebody_watches_does_not_lag(url):
+    async with outpaced(url) as engine:
+        engine.router.subscribe(asyncio.Event())
+        assert not engine.router.may_lag()
+
+
+@pytest.mark.usefixtures("only_when_told")
+@pytest.mark.parametrize("runs", [1, 2])
+async def test_an_outpaced_worker_takes_the_runs_that_nobody_else_takes(url, runs):
+    async with outpaced(url) as engine, connect(url, worker=False) as web:
+        await web.start_many(mail, range(runs))
+        await until(lambda: engine.store.here.rows("SELECT count(ended_at) FROM runs") == [(runs,)])
+        assert not engine.worker.claimer.is_outpaced
+
+
+@pytest.mark.parametrize(
+    ("facts", "wakes"),
+    [
+        ({}, False),
+        ({"ready": 3}, False),
+        ({"ready": 1}, True),
+        ({"due_at": 2**60}, True),
+        ({"has_workers": True}, True),
+        ({"has_deleted": True}, True),
+    ],
+    ids=str,
+)
+async def test_runs_that_others_have_taken_do_not_wake_an_outpaced_worker(url, monkeypatch, facts, wakes):
+    payload, woken_by = NotifyPayload(**facts), []
+    payload.note(RunState(key=7, workflow=mail.name), 1)
+    async with outpaced(url) as engine:
+        with closing(engine.store._new_connection()) as connection:
+            monkeypatch.setattr(engine.store, "wake_readers", lambda: woken_by.append(threading.current_thread()))
+            engine.store.read_changes(connection, payload)
+    assert (threading.current_thread() in woken_by) == wakes
