@@ -222,8 +222,8 @@ chat: $(STAMP)-chat # Start the chat example and its worker: make chat [PORT=832
 bench: setup # Measure beside peers and at two sizes (30 minutes), and write docs/performance.md
 	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
 
-bench-server: setup # Load one server: streams, starts, reads, votes in a browser
-	$(BIN)/python benchmarks/server/load.py
+bench-server: setup # Load one server: streams, starts, reads, votes in a browser; write docs/performance.md
+	$(BIN)/python benchmarks/server/load.py --write
 
 bench-growth: setup # Measure PostgreSQL with a million runs, beside one with a hundred
 	$(BIN)/python benchmarks/growth.py

@@ -21,13 +21,14 @@ from langchain_core.messages import AIMessage
 from langgraph.checkpoint.sqlite.aio import AsyncSqliteSaver
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode, tools_condition
+from suite import report
 
 from osprotocol import Context, connect, workflow
 from osprotocol.agents.langgraph import run_graph
 
-TURNS = (20, 200)
+FEW_TURNS, MANY_TURNS = 20, 200
 ROUNDS = 5
-ALONE, OURS, BOTH = "LangGraph with its checkpointer", "run_graph", "run_graph with that checkpointer"
+ALONE, OURS, BOTH = "LangGraph with its SQLite checkpointer", "`run_graph`", "`run_graph` with that checkpointer"
 
 
 class Conversation(MessagesState):
@@ -89,18 +90,26 @@ def measure(contender: str, turns: int) -> tuple[float, float]:
         return asyncio.run(measure_in(folder, contender, turns))
 
 
-def report(turns: int) -> None:
+def medians(turns: int) -> dict[str, list[float]]:
+    """Seconds and megabytes, by contender."""
     samples: dict[str, list[tuple[float, float]]] = {ALONE: [], OURS: [], BOTH: []}
     with ProcessPoolExecutor(1, max_tasks_per_child=1) as pool:
         for contender in [*samples] * ROUNDS:
             samples[contender].append(pool.submit(measure, contender, turns).result())
-    medians = {contender: [*map(median, zip(*found, strict=True))] for contender, found in samples.items()}
-    peer_s, peer_mb = medians[ALONE]
-    for contender, (seconds, megabytes) in medians.items():
-        memory = f"{megabytes:.1f} MB" + (f" ({megabytes / peer_mb:.2f} times)" if peer_mb else "")
-        print(f"{turns} turns, {contender}: {seconds:.2f} s ({seconds / peer_s:.2f} times), {memory}")
+    return {contender: [*map(median, zip(*found, strict=True))] for contender, found in samples.items()}
+
+
+def table() -> str:
+    """The table of docs/performance.md."""
+    short, long = medians(FEW_TURNS), medians(MANY_TURNS)
+    figures = {contender: [short[contender][0], *long[contender]] for contender in long}
+    rows = []
+    for contender, values in figures.items():
+        pairs = zip(values, figures[ALONE], strict=True)
+        cells = [report.marked(report.number(ours), ours, [theirs], more_is_better=False) for ours, theirs in pairs]
+        rows.append([contender, *cells])
+    return report.table(["", f"{FEW_TURNS} turns, s", f"{MANY_TURNS} turns, s", f"{MANY_TURNS} turns, MB"], rows)
 
 
 if __name__ == "__main__":
-    for count in TURNS:
-        report(count)
+    print(table())

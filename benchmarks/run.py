@@ -5,11 +5,9 @@ from __future__ import annotations
 import argparse
 import json
 import signal
-import subprocess
 import sys
 import tempfile
 from datetime import UTC, datetime
-from importlib.metadata import version
 from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
@@ -28,7 +26,7 @@ from suite import (
     tasks_part,
 )
 from suite.part import Plan
-from suite.places import CHECKOUT, DATA, PAGE, WORK
+from suite.places import DATA, PAGE, WORK
 
 PARTS = {
     "tasks": tasks_part,
@@ -50,18 +48,15 @@ def main() -> int:
     scale = "quick" if options.quick else "full"
     tempfile.tempdir = str(options.dir)
     WORK.mkdir(exist_ok=True)
-    commit, has_failures = _commit(), False
+    has_failures = False
     for name in options.parts:
-        hardware, began = ", ".join(machine.describe(options.dir).values()), datetime.now(UTC)
+        hardware, began = machine.describe(options.dir), datetime.now(UTC)
         with tempfile.TemporaryDirectory() as folder:
             plan = Plan(scale, options.rounds or ROUNDS[scale], Path(folder), frozenset(options.only))
             section = PARTS[name].measure(plan)
         rounds = "One round" if plan.rounds == 1 else f"Medians of {plan.rounds} rounds"
-        facts = (
-            f"{rounds}{' at the small sizes of `--quick`' if options.quick else ''}, "
-            f"with {version('osprotocol')} at {commit} on {began:%Y-%m-%d}, "
-            f"in {(datetime.now(UTC) - began).total_seconds():.0f} s. {hardware}."
-        )
+        sizes = " at the small sizes of `--quick`" if options.quick else ""
+        facts = f"{rounds}{sizes}, {page.provenance(began, hardware)}"
         print(f"## {name}\n\n{facts}\n\n{section.text}\n", flush=True)
         print("".join(f"Missed target: {one}\n" for one in section.missed), flush=True)
         (WORK / f"{name}.json").write_text(json.dumps({"facts": facts, "rounds": section.values}, indent=2) + "\n")
@@ -70,14 +65,6 @@ def main() -> int:
             headline.write()
         has_failures |= section.has_failures
     return int(has_failures)
-
-
-def _commit() -> str:
-    def git(*arguments: str) -> str:
-        return subprocess.run(["git", *arguments], cwd=CHECKOUT, capture_output=True, text=True).stdout.strip()
-
-    is_changed = git("status", "--porcelain", "src", "benchmarks")
-    return (git("rev-parse", "--short", "HEAD") or "an unknown commit") + (" with changes" if is_changed else "")
 
 
 def _options() -> argparse.Namespace:

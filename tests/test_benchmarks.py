@@ -1,8 +1,10 @@
-"""The benchmark's own arithmetic: what the relay counts, and what the tables say."""
+"""The benchmark's own arithmetic: what the relay counts, who gets a turn, and what the tables say."""
 
 import re
 import socket
+import sys
 import time
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -11,6 +13,7 @@ from tests.patience import PATIENCE_S
 
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
+    from server.streams import Stream
     from shapes.shape import Row
     from suite import (
         bridge_part,
@@ -23,6 +26,7 @@ with pytest.MonkeyPatch.context() as patch:
         servers,
         shapes_part,
         tasks_part,
+        turns,
     )
     from suite.figures import Figure
     from suite.part import Plan, in_turn
@@ -98,6 +102,99 @@ def test_the_relay_delivers_what_was_sent_before_a_close(relayed):
 
 def test_each_round_begins_with_another_contender():
     assert ["".join(in_turn("abc", number)) for number in range(3)] == ["abc", "bca", "cab"]
+
+
+CONTENDER = """
+import os, subprocess, sys, time
+from workload.turns import serve
+
+def act():
+    {}
+    return {{"at": [time.monotonic_ns()]}}
+
+serve([act], {{}})
+"""
+
+
+def contender(statement="pass", *, polls=False):
+    return nullcontext(turns.Program([sys.executable, "-c", CONTENDER.format(statement)], polls))
+
+
+def two_turns(**programs):
+    results = Results()
+    turns.interleave(programs, [turns.Stage("act", 2)], results)
+    return results
+
+
+def test_contenders_take_turns():
+    results = two_turns(a=contender(), b=contender())
+    instants = sorted((instant, name) for name, figures in results.values.items() for instant in figures["at"])
+    assert "".join(name for _, name in instants) == "abba"
+
+
+@pytest.mark.parametrize(
+    ("statement", "reason"),
+    [
+        ("raise ValueError('wrong result')", "ValueError: wrong result"),
+        ("subprocess.Popen(['sleep', '600']); os._exit(1)", "its process ended"),
+        ("return (", "SyntaxError"),
+    ],
+    ids=["raises", "leaves a worker", "does not start"],
+)
+def test_a_contender_that_dies_is_reported_and_the_others_continue(statement, reason):
+    results = two_turns(dies=contender(statement), lives=contender())
+    [failure] = results.failures["dies"].values()
+    assert reason in failure
+    assert len(results.values["lives"]["at"]) == 2
+
+
+def test_a_contender_that_hangs_is_reported(monkeypatch):
+    monkeypatch.setattr(turns, "LIMIT_S", 0.1)
+    [failure] = two_turns(hangs=contender("time.sleep(600)")).failures["hangs"].values()
+    assert "did not answer" in failure
+
+
+def test_a_contender_that_polls_is_suspended_in_the_turns_of_others(tmp_path, monkeypatch):
+    monkeypatch.setattr(turns, "LIMIT_S", PATIENCE_S)
+    pid_file = repr(str(tmp_path / "pid"))
+    poller = contender(f"open({pid_file}, 'w').write(str(os.getpid()))", polls=True)
+    state = f"subprocess.check_output(['ps', '-o', 'state=', '-p', open({pid_file}).read()])"
+    assert two_turns(poller=poller, other=contender(f"while b'T' not in {state}: pass")).failures == {}
+
+
+def test_a_ratio_of_turns_is_not_moved_by_drift_or_an_outlier():
+    results = Results()
+    results.add_cycle({"new": {"ms": [500]}, "old": {"ms": [1]}})
+    for slowdown in range(1, 12):
+        results.add_cycle({"new": {"ms": [3 * slowdown]}, "old": {"ms": [4 * slowdown]}})
+    assert report.ratio(results.ratio("new", "old", "ms")) == "0.750 ± 0.000"
+
+
+def test_a_percentile_is_of_the_samples_of_all_turns():
+    results = Results()
+    for first in (0, 50):
+        results.add_cycle({"we": {"ms": list(range(first, first + 50))}})
+    assert results.value("we", "ms_p95") == 95
+
+
+@pytest.mark.parametrize(("ids", "gaps"), [((1, 2, 3), 0), ((1, 3, 4), 1)])
+@pytest.mark.parametrize("chunk_bytes", [3, 100])
+def test_a_stream_counts_its_gaps_wherever_it_is_cut(ids, gaps, chunk_bytes):
+    data = b"".join(b"id: %d\ndata: {}\n\n" % number for number in ids)
+    stream = Stream()
+    for start in range(0, len(data), chunk_bytes):
+        stream.feed(data[start : start + chunk_bytes])
+    assert (stream.events, stream.gaps) == (3, gaps)
+
+
+def test_the_table_of_the_graph_marks_losses_by_the_same_rule():
+    section = PAGE.read_text(encoding="utf-8").partition("## A long conversation in a graph")[2].partition("\n## ")[0]
+    _, peer, *rows = [line.strip(" |").split(" | ")[1:] for line in section.splitlines() if line.startswith("| ")]
+    assert rows
+    for row in rows:
+        for cell, theirs in zip(row, peer, strict=True):
+            ours = cell.split()[-1]
+            assert cell == report.marked(ours, float(ours), [float(theirs)], more_is_better=False)
 
 
 def losses(table):
@@ -198,13 +295,13 @@ def test_the_headline_uses_titles_that_the_benchmarks_write():
     assert used <= written
 
 
-def test_the_headline_marks_the_best_of_those_that_were_measured():
+def test_the_headline_marks_losses_to_those_that_were_measured():
     workflows = report.table(["", "10-step runs/s"], [["osprotocol, 1 workflow", "1,200"], ["DBOS queue", "90.0"]])
-    tasks = report.table(["", *headline.TASK_QUEUES], [["enqueue, ms", "10.0", "**3.00**", "**2.00**"]])
+    tasks = report.table(["", *headline.TASK_QUEUES], [["enqueue, ms", "▼ 10.0", "3.00", "2.00"]])
     text = f"<!-- measured: queues -->{workflows}<!-- end of queues -->"
     text += f"<!-- measured: tasks -->{tasks}<!-- end of tasks -->"
-    assert "| throughput, runs/s | **1,200** | 90.0 | – |" in headline.table(text)
-    assert "| enqueue, ms | 10.0 | 3.00 | **2.00** |" in headline.table(text)
+    assert "| throughput, runs/s | 1,200 | 90.0 | – |" in headline.table(text)
+    assert "| enqueue, ms | ▼ 10.0 | 3.00 | 2.00 |" in headline.table(text)
 
 
 def test_the_bridge_is_marked_on_the_engine_where_celery_beats_it():

@@ -1,8 +1,8 @@
 """Load on one server: open streams, runs that start, reads between them, and votes in a browser.
 
-python benchmarks/server/load.py [--seconds 60] [--streams 200] [--rate 50] [--votes 30] [--dir DIRECTORY]
+python benchmarks/server/load.py [--seconds 60] [--streams 200] [--rate 50] [--votes 30] [--dir DIRECTORY] [--write]
 
-The server, with its workers, is one process; this script is another and so takes part of the two cores itself.
+Three processes share the cores: the server with its workers, this script, and the reader of the streams.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
-import json
 import os
 import re
 import shutil
@@ -20,49 +19,23 @@ import sys
 import tempfile
 import time
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
+
+sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
 
 import httpx2
+from server.streams import Stream, StreamReader
+from suite import machine, report
+from suite.page import heading, provenance, replace
+from suite.places import PAGE
 
 from osprotocol import connect
 from osprotocol._services.services import Services
 
 FLOW = Path(__file__).with_name("flow.py")
 STREAMS_A_PERSON = 6
-_ID = re.compile(rb"(?:^|\n)id: (\d+)\n")
-
-
-@dataclass
-class Stream:
-    """What one stream has seen: it must be gapless."""
-
-    first: int = 0
-    last: int = 0
-    events: int = 0
-    gaps: int = 0
-    resets: int = 0
-    rest: bytes = b""
-
-    def feed(self, data: bytes) -> None:
-        """Take what came, whole events at a time."""
-        data = self.rest + data
-        end = data.rfind(b"\n\n")
-        if end < 0:
-            self.rest = data
-            return
-        whole, self.rest = data[: end + 2], data[end + 2 :]
-        if b"event: reset" in whole:
-            self.resets += 1
-        numbers = _ID.findall(whole)
-        if not numbers:
-            return
-        first, last = int(numbers[0]), int(numbers[-1])
-        if (self.last and first != self.last + 1) or last - first + 1 != len(numbers):
-            self.gaps += 1
-        self.first = self.first or first
-        self.last = last
-        self.events += len(numbers)
+START_TARGET_MS = 20
 
 
 @dataclass
@@ -74,8 +47,8 @@ class Figures:
     memory_mb: list[float] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
     runs: list[str] = field(default_factory=list)
-    server_cpu_s: float = 0.0
-    own_cpu_s: float = 0.0
+    votes_ms: list[float] = field(default_factory=list)
+    cpu_s_by_process: dict[str, float] = field(default_factory=dict)
 
 
 def main() -> int:
@@ -86,6 +59,7 @@ def main() -> int:
     options.add_argument("--rate", type=int, default=50)
     options.add_argument("--votes", type=int, default=30)
     options.add_argument("--dir", type=Path, default=Path(".bench"))
+    options.add_argument("--write", action="store_true", help="replace the table in docs/performance.md")
     given = options.parse_args()
     given.dir.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix="server-", dir=given.dir)).resolve()
@@ -111,6 +85,8 @@ async def make_tokens(database: Path, people: int) -> list[str]:
 
 async def measure(given: argparse.Namespace, folder: Path) -> int:
     """Start the server, load it, and print the figures."""
+    hardware = machine.describe(folder)
+    began = datetime.now(UTC)
     database = folder / "runs.db"
     tokens = await make_tokens(database, -(-given.streams // STREAMS_A_PERSON) + 1)
     environment = {**os.environ, "OSP_BENCH_STEP": str(folder / "steps")}
@@ -120,16 +96,32 @@ async def measure(given: argparse.Namespace, folder: Path) -> int:
     server = subprocess.Popen(command, env=environment, stdout=log, stderr=log, cwd=folder)  # noqa: ASYNC220
     try:
         address = await find_address(folder / "server.log", server)
-        figures, streams = await load(given, address, tokens, server.pid)
-        print(json.dumps(report(figures, streams), indent=2))
+        stream_tokens = [tokens[number // STREAMS_A_PERSON] for number in range(given.streams)]
+        with StreamReader(int(address.rpartition(":")[2]), stream_tokens) as reader:
+            figures = await load(given, address, tokens[-1], server.pid, reader)
+            streams = reader.streams()
         if given.votes:
-            took = await vote_in_browser(address, tokens[-1], database, folder, given.votes)
-            print(json.dumps({"vote in the browser to the next step, ms": summary(took)}, indent=2))
+            figures.votes_ms = await vote_in_browser(address, tokens[-1], database, folder, given.votes)
     finally:
         server.terminate()
         server.wait(30)
-    missed = [one for one in streams if one.gaps or one.resets or one.last != max(s.last for s in streams)]
-    return 1 if missed or figures.errors else 0
+    facts = f"{given.rate} starts a second for {given.seconds} s beside {given.streams} live streams"
+    text = f"{heading('A server under load')} {facts}, {provenance(began, hardware)}\n\n{table(figures, streams)}"
+    print(text)
+    if given.write:
+        replace(PAGE, "server", text)
+    if statistics.median(figures.starts_ms) > START_TARGET_MS:
+        print(f"Missed target: a median start of at most {START_TARGET_MS} ms")
+    errors = figures.errors + [stream.error for stream in streams if stream.error]
+    for error in errors[:5]:
+        print(f"FAILED: {error}")
+    return 1 if errors or count_incomplete(streams) else 0
+
+
+def count_incomplete(streams: list[Stream]) -> int:
+    """The streams that had a gap, were reset or ended early."""
+    last = max(stream.last for stream in streams)
+    return sum(bool(stream.gaps or stream.resets or stream.last != last) for stream in streams)
 
 
 async def find_address(log: Path, server: subprocess.Popen[bytes]) -> str:
@@ -146,64 +138,37 @@ async def find_address(log: Path, server: subprocess.Popen[bytes]) -> str:
     raise SystemExit(f"the server did not start:\n{log.read_text()}")
 
 
-async def load(given: argparse.Namespace, address: str, tokens: list[str], pid: int) -> tuple[Figures, list[Stream]]:
-    """Open the streams, start runs at the rate, read runs meanwhile."""
-    figures, streams = Figures(), [Stream() for _ in range(given.streams)]
-    port = int(address.rpartition(":")[2])
-    readers = [
-        asyncio.create_task(follow(port, tokens[n // STREAMS_A_PERSON], stream)) for n, stream in enumerate(streams)
-    ]
-    await asyncio.sleep(1)
-    headers = {"Authorization": f"Bearer {tokens[-1]}"}
+async def load(given: argparse.Namespace, address: str, token: str, pid: int, reader: StreamReader) -> Figures:
+    """Once the streams are open, start runs at the rate, and read runs meanwhile."""
+    figures = Figures()
+    while not all(stream.is_open or stream.error for stream in reader.streams()):  # noqa: ASYNC110 - another process
+        await asyncio.sleep(0.1)
+    pid_by_process = {"server": pid, "load generator": os.getpid(), "stream reader": reader.process.pid}
+    headers = {"Authorization": f"Bearer {token}"}
     async with httpx2.AsyncClient(base_url=address, headers=headers, timeout=30) as client:
-        before, own = cpu_s(pid), time.process_time()
+        before = {process: cpu_s(its_pid) for process, its_pid in pid_by_process.items()}
         until = time.monotonic() + given.seconds
         watchers = [
             asyncio.create_task(read_runs(client, figures, until)),
             asyncio.create_task(watch_memory(pid, figures, until)),
         ]
-        starting: set[asyncio.Task[None]] = set()
-        began, number = time.monotonic(), 0
-        while time.monotonic() < until:
-            number += 1
-            starting.add(task := asyncio.create_task(start_run(client, figures)))
-            task.add_done_callback(starting.discard)
-            await asyncio.sleep(max(0.0, began + number / given.rate - time.monotonic()))
-        figures.server_cpu_s, figures.own_cpu_s = cpu_s(pid) - before, time.process_time() - own
-        await asyncio.gather(*starting, *watchers)
-        await quiet(client, streams)
-    for reader in readers:
-        reader.cancel()
-    ended = await asyncio.gather(*readers, return_exceptions=True)
-    figures.errors += [repr(one) for one in ended if isinstance(one, Exception)]
-    return figures, streams
+        began = time.perf_counter()
+        async with asyncio.TaskGroup() as starts:
+            for number in range(given.seconds * given.rate):
+                due_at = began + number / given.rate
+                await asyncio.sleep(due_at - time.perf_counter())
+                starts.create_task(start_run(client, figures, due_at))
+        for process, its_pid in pid_by_process.items():
+            figures.cpu_s_by_process[process] = cpu_s(its_pid) - before[process]
+        await asyncio.gather(*watchers)
+        await quiet(client, reader)
+    return figures
 
 
-async def follow(port: int, token: str, stream: Stream) -> None:
-    """Read one stream of all events."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=1 << 22)
-    writer.write(
-        f"GET /api/v1/events?after=0 HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nAccept: text/event-stream\r\n"
-        f"Authorization: Bearer {token}\r\n\r\n".encode()
-    )
-    head = await reader.readuntil(b"\r\n\r\n")
-    if b" 200 " not in head.split(b"\r\n")[0]:
-        raise RuntimeError(head.split(b"\r\n")[0].decode())
-    try:
-        while True:
-            size = int(await reader.readline(), 16)
-            if size == 0:
-                raise RuntimeError("the server ended the stream")
-            stream.feed(await reader.readexactly(size))
-            await reader.readexactly(2)
-    finally:
-        writer.close()
-
-
-async def start_run(client: httpx2.AsyncClient, figures: Figures) -> None:
-    began = time.perf_counter()
+async def start_run(client: httpx2.AsyncClient, figures: Figures, due_at: float) -> None:
+    """Timed from when it was due, so that a generator that falls behind hides no delay."""
     answer = await client.post("/api/v1/runs", json={"workflow": "five_steps"})
-    figures.starts_ms.append((time.perf_counter() - began) * 1_000)
+    figures.starts_ms.append((time.perf_counter() - due_at) * 1_000)
     if answer.status_code != 201:
         figures.errors.append(answer.text[:200])
     else:
@@ -234,52 +199,38 @@ async def watch_memory(pid: int, figures: Figures, until: float) -> None:
         await asyncio.sleep(1)
 
 
-async def quiet(client: httpx2.AsyncClient, streams: list[Stream]) -> None:
+async def quiet(client: httpx2.AsyncClient, reader: StreamReader) -> None:
     """Wait until every run has ended and nothing comes any more on any stream."""
     while True:
         counts = (await client.get("/api/v1/statistics")).json()["runs"]
-        before = [stream.last for stream in streams]
+        before = [stream.last for stream in reader.streams()]
         await asyncio.sleep(1.5)
-        if not counts["in-progress"] and not counts["pending"] and before == [stream.last for stream in streams]:
+        is_silent = before == [stream.last for stream in reader.streams()]
+        if is_silent and not counts["in-progress"] and not counts["pending"]:
             return
 
 
-def summary(values: list[float]) -> dict[str, float]:
-    """Median, 99th percentile and maximum."""
-    ordered = sorted(values)
-    return {
-        "count": len(ordered),
-        "p50": round(statistics.median(ordered), 2),
-        "p99": round(ordered[int(len(ordered) * 0.99)], 2),
-        "max": round(ordered[-1], 2),
-    }
-
-
-def report(figures: Figures, streams: list[Stream]) -> dict[str, Any]:
+def table(figures: Figures, streams: list[Stream]) -> str:
     """What there is to say about the load."""
-    memory = figures.memory_mb
-    return {
-        "runs": len(figures.runs),
-        "GET /runs/{id}, ms": summary(figures.reads_ms),
-        "POST /runs, ms": summary(figures.starts_ms),
-        "memory, MB": {
-            "after a tenth": round(memory[len(memory) // 10]),
-            "half": round(memory[len(memory) // 2]),
-            "end": round(memory[-1]),
-        },
-        "streams": {
-            "open": len(streams),
-            "events on each": [min(one.events for one in streams), max(one.events for one in streams)],
-            "with gaps": sum(one.gaps > 0 for one in streams),
-            "reset": sum(one.resets > 0 for one in streams),
-            "last event": [min(one.last for one in streams), max(one.last for one in streams)],
-        },
-        "processor time, s": {
-            "server and workers": round(figures.server_cpu_s, 1),
-            "this script": round(figures.own_cpu_s, 1),
-        },
-        "errors": figures.errors[:5],
+    count_by_label = {
+        "runs started": len(figures.runs),
+        "failed requests": len(figures.errors),
+        "events received by each stream": min(stream.events for stream in streams),
+        "streams that missed an event": count_incomplete(streams),
     }
+    value_by_label = {}
+    for verb, times_ms in (("start", figures.starts_ms), ("read", figures.reads_ms)):
+        value_by_label[f"time to {verb} a run, median, ms"] = statistics.median(times_ms)
+        value_by_label[f"time to {verb} a run, p99, ms"] = sorted(times_ms)[len(times_ms) * 99 // 100]
+    value_by_label["server's memory halfway, MB"] = figures.memory_mb[len(figures.memory_mb) // 2]
+    value_by_label["server's memory at the end, MB"] = figures.memory_mb[-1]
+    for process, seconds in figures.cpu_s_by_process.items():
+        value_by_label[f"{process}'s processor time, s"] = seconds
+    if figures.votes_ms:
+        value_by_label["from a vote in the browser to the next step, median, ms"] = statistics.median(figures.votes_ms)
+    rows = [[label, f"{count:,}"] for label, count in count_by_label.items()]
+    rows += [[label, report.number(value)] for label, value in value_by_label.items()]
+    return report.table(["What", "Measured"], rows)
 
 
 async def vote_in_browser(address: str, token: str, database: Path, folder: Path, votes: int) -> list[float]:
@@ -320,8 +271,6 @@ async def vote_in_browser(address: str, token: str, database: Path, folder: Path
 
 async def sign_in_link(database: Path, address: str) -> str:
     """A link that signs in a person once."""
-    from datetime import UTC, datetime, timedelta
-
     async with connect(database, worker=False) as client:
         services = Services(client._engine.database)
         secret = await services.links.create_sign_in("person0", datetime.now(UTC) + timedelta(minutes=10))

@@ -2,12 +2,25 @@
 
 from __future__ import annotations
 
+import subprocess
+from datetime import UTC, datetime
+from importlib.metadata import version
 from pathlib import Path
+
+from suite.places import CHECKOUT
+from suite.report import LOSS
 
 
 def heading(title: str) -> str:
     """The start of a section, with a link to its method, which has the same title."""
     return f"## {title}\n\n[Method](../benchmarks/README.md#{title.lower().replace(' ', '-')})."
+
+
+def provenance(began: datetime, hardware: dict[str, str]) -> str:
+    """The end of a sentence that says which code a measurement ran, when, how long and where."""
+    took_s = (datetime.now(UTC) - began).total_seconds()
+    code = f"{version('osprotocol')} at {_commit()}"
+    return f"with {code} on {began:%Y-%m-%d}, in {took_s:.0f} s. {', '.join(hardware.values())}."
 
 
 def section(text: str, name: str) -> str:
@@ -17,7 +30,7 @@ def section(text: str, name: str) -> str:
 
 
 def first_table(text: str, name: str) -> dict[tuple[str, str], str]:
-    """The cells of a section's first table, without emphasis, by the titles of their row and column."""
+    """The cells of a section's first table, without marks, by the titles of their row and column."""
     paragraphs = section(text, name).split("\n\n")
     table = next(paragraph for paragraph in paragraphs if paragraph.startswith("|"))
     (_, *columns), _, *rows = map(_cells, table.splitlines())
@@ -38,9 +51,17 @@ def replace(document: Path, name: str, text: str) -> None:
     document.write_text(f"{head}{first}\n\n{text.strip()}\n\n{last}{tail}", encoding="utf-8")
 
 
+def _commit() -> str:
+    def git(*arguments: str) -> str:
+        return subprocess.run(["git", *arguments], cwd=CHECKOUT, capture_output=True, text=True).stdout.strip()
+
+    is_changed = git("status", "--porcelain", "src", "benchmarks")
+    return (git("rev-parse", "--short", "HEAD") or "an unknown commit") + (" with changes" if is_changed else "")
+
+
 def _markers(name: str) -> tuple[str, str]:
     return f"<!-- measured: {name} -->", f"<!-- end of {name} -->"
 
 
 def _cells(line: str) -> list[str]:
-    return [cell.strip(" *") for cell in line.split("|")[1:-1]]
+    return [cell.strip(f" {LOSS}") for cell in line.split("|")[1:-1]]

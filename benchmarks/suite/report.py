@@ -38,6 +38,11 @@ def bold(text: str) -> str:
     return f"**{text}**"
 
 
+def parsed(text: str) -> float | None:
+    """The value that `number` showed."""
+    return None if text == ABSENT else float(text.replace(",", ""))
+
+
 def ratio(found: Ratio | None) -> str:
     """With its margin, if it has one."""
     if found is None:
@@ -69,4 +74,4 @@ def _beats(theirs: float | None, ours: float | None, more_is_better: bool | None
     if ours is None or theirs is None or more_is_better is None:
         return False
     more, less = (theirs, ours) if more_is_better else (ours, theirs)
-    return more > max(less, 0)
+    return more > max(less, 0) and number(more) != number(less)

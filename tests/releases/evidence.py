@@ -7,6 +7,7 @@ from tests.lab.guarantees import published_runs
 from tests.releases.catalog import ROOT
 
 _COMMAND_BY_PAGE = {"guarantees.md": "make chaos-postgres CHAOS_ARGS=--write", "performance.md": "make bench"}
+_COMMAND_BY_BLOCK = {"server": "make bench-server"}
 _BLOCK = re.compile(r"<!-- measured: (\w+) -->(.*?)<!-- end of \1 -->", re.DOTALL)
 
 
@@ -18,7 +19,7 @@ def published():
     for page, command in _COMMAND_BY_PAGE.items():
         for name, text in _BLOCK.findall((ROOT / "docs" / page).read_text(encoding="utf-8")):
             commit = re.search(r"\bat ([0-9a-f]{7,40}) ", text)
-            yield name, commit and commit[1], command
+            yield name, commit and commit[1], _COMMAND_BY_BLOCK.get(name, command)
 
 
 def warnings_about(results, release, repository=ROOT):
