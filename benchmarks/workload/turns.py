@@ -7,9 +7,9 @@ import json
 import os
 import signal
 import socket
-import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator
+from importlib import import_module
 from importlib.metadata import version
 from typing import Any, NoReturn
 
@@ -62,7 +62,7 @@ async def elapsed_ms(operation: Awaitable[object]) -> float:
 
 def version_of(package: str) -> dict[str, str]:
     """Ours is that of the imported source, which may be a release's and not the installed one."""
-    return {package: sys.modules[package].__version__ if package == "osprotocol" else version(package)}
+    return {package: import_module(package).__version__ if package == "osprotocol" else version(package)}
 
 
 class _Channel:
