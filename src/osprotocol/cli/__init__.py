@@ -8,8 +8,10 @@ from collections.abc import Sequence
 from typing import NoReturn
 
 from osprotocol._foundation.exit import process_exit
+from osprotocol.cli._collector import collector_paused, skip_last_collections
 
 _INTERRUPTED = 130
+_ONLY_PRINTING = ([], ["--help"], ["-h"], ["--version"])
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
@@ -23,12 +25,15 @@ def own_process(arguments: Sequence[str]) -> NoReturn:
     """Run `osp` as the program of this process, which it ends."""
     process_exit.is_ours = True
     atexit.register(process_exit.finish)  # before any target is imported, so that it is called last
+    if list(arguments) in _ONLY_PRINTING:
+        atexit.register(skip_last_collections)
     _exit_with(arguments)
 
 
 def _exit_with(arguments: Sequence[str]) -> NoReturn:
     try:
-        from osprotocol.cli.app import invoke
+        with collector_paused():
+            from osprotocol.cli.app import invoke
 
         code = invoke(list(arguments))
     except KeyboardInterrupt:

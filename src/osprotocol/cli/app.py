@@ -18,6 +18,7 @@ from typer.exceptions import Abort, TyperException
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project, registry
+from osprotocol.cli._collector import collector_paused
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
 from osprotocol.errors import OSProtocolError
@@ -87,9 +88,9 @@ def invoke(arguments: list[str]) -> int:
             django_project.set_up(command_in(arguments))
         django_project.import_deferred(command_in(arguments))
         # Another program's process may run further commands, and keep what Typer has built.
-        code = load(command_in(arguments) if process_exit.is_ours else None)(
-            args=arguments, prog_name="osp", standalone_mode=False
-        )
+        with collector_paused():
+            application = load(command_in(arguments) if process_exit.is_ours else None)
+        code = application(args=arguments, prog_name="osp", standalone_mode=False)
         if sys.stdout is not None:
             sys.stdout.flush()
         return int(code or 0)

@@ -11,11 +11,9 @@ from contextlib import suppress
 from types import FrameType, TracebackType
 from typing import Any, Self
 
-from osprotocol._engine.signals import set_handler
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import CLEANUP_S, process_exit
 from osprotocol._foundation.platform import STOP_SIGNALS
-from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
 
@@ -49,6 +47,11 @@ class Interrupts:
         self._before: dict[signal.Signals, Any] = {}
 
     def __enter__(self) -> Self:
+        # These load the runtime: too slow for `osp --help`, and not safe in a signal handler.
+        from osprotocol._engine.signals import set_handler
+        from osprotocol._runtime.operations.interruption import note_interruption
+
+        self._note_interruption = note_interruption
         self._loop = asyncio.get_running_loop()
         for number in STOP_SIGNALS:
             if signal.getsignal(number) is signal.SIG_IGN:
@@ -78,7 +81,7 @@ class Interrupts:
         if self.received is not None and not self.is_asking:
             return
         self.received = signal.Signals(number)
-        note_interruption()
+        self._note_interruption()
         if self.is_asking:
             self._loop.call_soon_threadsafe(self.on_question)
         else:

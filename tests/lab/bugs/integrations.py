@@ -107,7 +107,7 @@ BUGS = (
         "Ctrl-C fails the step whose program it ends",
         "a run that was left for a worker has failed for good",
         "cli/interrupt.py",
-        "        note_interruption()\n",
+        "        self._note_interruption()\n",
         "",
         Node("tests/cli/interactive/test_terminal.py::test_ctrl_c_fails_no_step_whose_program_it_ends[run]"),
         r"step sleep_outside failed \(try 1\)|assert 1 == 130|'failed' == 'in-progress'",  # by when it fails

@@ -5,8 +5,6 @@ from __future__ import annotations
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol._services.incidents.incident import Incident
-from osprotocol._services.incidents.rules import find_incidents
-from osprotocol._services.incidents.survey import Survey
 from osprotocol._text.format import duration, rough
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli.output import clean, say, short, so_far
@@ -21,6 +19,9 @@ _DETAIL_CHARACTERS = 600
 @command("queues")
 async def queues(session: Session) -> None:
     """Show what waits, executes, retries or is paused, by workflow and queue."""
+    from osprotocol._services.incidents.rules import find_incidents
+    from osprotocol._services.incidents.survey import Survey
+
     async with session.connect() as client:
         found = await engine_of(client).queues()
     session.write_list(found, _COLUMNS.split(), _row, "no runs or workers yet")

@@ -15,7 +15,6 @@ from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
-from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.display import Display
@@ -331,6 +330,8 @@ class Follower:
             return answer in ("c", "cancel")
 
     async def _cancel(self) -> None:
+        from osprotocol._runtime.operations.interruption import note_interruption
+
         note_interruption(False)  # the run's cleanup may fail like any other code
         try:
             await self.execution.cancel("cancelled with Ctrl-C")
