@@ -261,3 +261,4 @@ def test_the_doctor_reports_an_old_snapshot(pair: Pair, role: str, monkeypatch: 
         owner.execute("DROP ROLE IF EXISTS unprivileged; CREATE ROLE unprivileged LOGIN")
         [found] = [one for one in doctor.examine(url.replace("osp@", f"{role}@")) if one.check == "transactions"]
         assert f"process {holder.info.backend_pid} " in found.message
+        assert ("client hidden" in found.message) == (role == "unprivileged")

@@ -7,7 +7,6 @@ from prometheus_client.parser import text_string_to_metric_families
 from osprotocol import Context, Limit, Retry, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S
-from osprotocol._services.incidents.survey import take_survey
 from osprotocol.cli.commands import doctor
 
 HOURLY = Retry(5, delay_ms=3_600_000, backoff="none", jitter=0)
@@ -33,8 +32,7 @@ async def get(made, path, person="operator"):
 
 
 async def diagnosis(made):
-    survey = await take_survey(engine_of(made.client).database, is_thorough=True)
-    return [one async for one in doctor._check_work(made.client, survey)]
+    return [finding for check in doctor._checks_of(made.client) for finding in await check.run()]
 
 
 async def lanes(made, name, person="operator"):

@@ -10,7 +10,7 @@ import apsw
 from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, filesystem_of, give_up
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.audit import first_altered
-from osprotocol._store.doctor import Finding, examine_values
+from osprotocol._store.doctor import Finding, examine_values, not_checked
 from osprotocol.errors import EngineError
 
 
@@ -72,6 +72,8 @@ def _inside(path: Path) -> Iterator[Finding]:
                 yield examine_values(lambda query, *arguments: connection.execute(QUERIES[query], arguments).fetchall())
         else:
             yield Finding("integrity", "bad", f"{'; '.join(problems)}; restore a backup made with 'osp backup'")
+    except apsw.BusyError:
+        yield not_checked("integrity", "another program has locked the file; 'lsof' lists who has it open")
     except apsw.Error as error:
         yield Finding("integrity", "bad", f"cannot read it: {error}; restore a backup made with 'osp backup'")
     finally:

@@ -27,6 +27,11 @@ class Finding:
     message: str
 
 
+def not_checked(check: str, reason: object) -> Finding:
+    """Return the finding of a check that could not run."""
+    return Finding(check, "bad", f"not checked: {reason}")
+
+
 def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
     """Verify the digest of every large value, reading one part at a time. `rows` runs the named queries."""
     [(count, size)] = rows("count_values")
