@@ -479,9 +479,9 @@ class Client:
         """
         hooks.import_deferred()
         if name not in known_workflows():
-            for info in self._engine.workflows():
-                if info.name == name:
-                    return served_workflow(info)
+            catalog = self._engine._catalog()
+            if name in catalog.names:
+                return served_workflow(catalog.describe(name))
         return find_workflow(name)
 
     async def statistics(self) -> Statistics:

@@ -9,6 +9,7 @@ import re
 import shlex
 from collections.abc import Callable, Coroutine, Iterable
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
 
@@ -32,6 +33,7 @@ from osprotocol.workflow import Workflow, known_queues, running
 
 if TYPE_CHECKING:
     from osprotocol._engine.backend import Backend
+    from osprotocol._store.database import Database
     from osprotocol.client import Client
     from osprotocol.engine import Engine
 
@@ -179,6 +181,7 @@ def connect_hooked(
             grace_ms=grace_ms,
             queues=served,
         )
+        _watch_log(engine.database)
         engine.worker.claimer.selected = selected
         if rotates_queues and served is not None:
             engine.worker.claimer.rotation = QueueRotation(served)
@@ -208,6 +211,14 @@ def connect_hooked(
     client = Client(open_or_join, _has_stopped)
     client._has_default_database = url is None and clock is None
     return client
+
+
+def _watch_log(database: Database) -> None:
+    """Let the services measure the write-ahead log of a SQLite file."""
+    if database.path is not None:
+        from osprotocol._sqlite.wal import held_log_bytes
+
+        database.held_log_bytes = partial(held_log_bytes, database.path)
 
 
 def _test_host_for(address: str | None, here: Path, *, is_default: bool) -> _TestHost | None:

@@ -15,6 +15,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 
+from osprotocol._definition.catalog import Catalog
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.commands import Command, Steering
 from osprotocol._text.alerts import Alerts
@@ -328,6 +329,9 @@ class Engine(Protocol):
 
     def workflows(self) -> list[WorkflowInfo]:
         """The workflows that can be started here, by name."""
+
+    def _catalog(self) -> Catalog:
+        """The same workflows, for whoever needs only one of them, or only their names."""
 
     async def start(
         self,

@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
+from osprotocol._definition.catalog import Catalog
 from osprotocol._engine.backend import Backend
 from osprotocol._engine.bulk import BulkAction
 from osprotocol._engine.change_router import ChangeRouter
@@ -662,7 +663,10 @@ class EmbeddedEngine:
         await asyncio.to_thread(self.store.backup, target, self.clock.now())
 
     def workflows(self) -> list[WorkflowInfo]:
-        return [known_workflows()[name].info for name in sorted(self.worker.claimer.selected or known_workflows())]
+        return self._catalog().describe_all()
+
+    def _catalog(self) -> Catalog:
+        return Catalog(self.worker.claimer.selected or known_workflows(), lambda name: find_workflow(name).info)
 
     async def queues(self) -> list[QueueHealth]:
         self._check_open()

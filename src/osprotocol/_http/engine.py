@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar
 from urllib.parse import quote
 
+from osprotocol._definition.catalog import Catalog
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock, SystemClock, monotonic_s, to_datetime
 from osprotocol._foundation.frozen_time import for_server
@@ -52,7 +53,6 @@ from osprotocol.errors import (
     NotPermittedError,
     NotSupportedError,
     StoreError,
-    UnknownWorkflowError,
     UnreachableError,
     WorkerNotFoundError,
     WrongLoopError,
@@ -122,7 +122,7 @@ class HttpEngine:
         self.watches = Watches(self.calls, self.stream.ensure)
         self.clock = clock or SystemClock()
         self.notices = Alerts()
-        self._workflows: list[WorkflowInfo] = []
+        self._info_by_name: dict[str, WorkflowInfo] = {}
         self._logs = RecentLogs()
         self._reading: dict[str, asyncio.Task[None]] = {}
         self._errors = ErrorLog()
@@ -141,7 +141,7 @@ class HttpEngine:
             me = load(Me, await self.calls.get("/me", patient=False))
             self.person = me.name
             self.calls.takes_notes = NOTES in me.features
-            self._workflows = await self._items(WorkflowInfo, "/workflows")
+            await self._load_workflows()
         except (ValueError, TypeError, LookupError, AttributeError):
             raise EngineError(
                 self.calls.address.url, "not an 'osp serve' server: its response has an unknown form"
@@ -233,10 +233,12 @@ class HttpEngine:
     ) -> None:
         """Raise what a start would raise because of its workflow or options, without storing anything."""
         bodies.start_body(workflow.name, b"", options if is_many else workflow._keyed(options, inputs[0]))
-        if all(one.name != workflow.name for one in self._workflows):
-            self._workflows = await self._items(WorkflowInfo, "/workflows")  # the server may have been deployed since
-        if workflow.name not in (names := tuple(one.name for one in self._workflows)):
-            raise UnknownWorkflowError(workflow.name, names)
+        if workflow.name not in self._info_by_name:
+            await self._load_workflows()  # the server may have been deployed since
+        self._catalog().require(workflow.name)
+
+    async def _load_workflows(self) -> None:
+        self._info_by_name = {info.name: info for info in await self._items(WorkflowInfo, "/workflows")}
 
     async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
         """Post a start, in a step or callback with the starters of its run."""
@@ -512,7 +514,10 @@ class HttpEngine:
         raise NotSupportedError("backup", "http", "run 'osp backup' on the server's machine")
 
     def workflows(self) -> list[WorkflowInfo]:
-        return list(self._workflows)
+        return list(self._info_by_name.values())
+
+    def _catalog(self) -> Catalog:
+        return Catalog(self._info_by_name, self._info_by_name.__getitem__)
 
     @_asking
     async def queues(self) -> list[QueueHealth]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections import ChainMap
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple, TypeAlias
 
@@ -89,7 +90,7 @@ class Peer(NamedTuple):
         if run.queue is not None:
             definitions = known_in(self.accepts) if self.serves(run.workflow, run.queue) else {}
         if run.workflow not in selected:
-            selected |= {name for name, one in known_in(self.accepts).items() if one.is_target}
+            selected = _with_targets(selected, self.accepts)
         found = definitions.get(run.workflow) if run.format <= self.format else None
         return found if found is not None and is_selected(run, selected, load) else None
 
@@ -123,9 +124,16 @@ def known_in(accepts: str | None) -> dict[str, Definition]:
     }
 
 
-def queues_in(queues: str | None, accepts: str | None) -> set[str]:
+@lru_cache(maxsize=256)
+def _with_targets(selected: frozenset[str], accepts: str | None) -> frozenset[str]:
+    return selected | {name for name, definition in known_in(accepts).items() if definition.is_target}
+
+
+@lru_cache(maxsize=256)
+def queues_in(queues: str | None, accepts: str | None) -> frozenset[str]:
     """The queues of a worker, from its columns of these names."""
-    return {*decode_or(queues or "[]", list, []), *(one.queue for one in known_in(accepts).values() if one.is_served)}
+    declared = (definition.queue for definition in known_in(accepts).values() if definition.is_served)
+    return frozenset((*decode_or(queues or "[]", list, []), *declared))
 
 
 @lru_cache(maxsize=256)
@@ -151,9 +159,15 @@ def definitions_elsewhere(
     return [found for peer in peers if (found := peer.definition_for(run, load)) is not None]
 
 
-def declared_queues(living: Iterable[tuple[Any, ...]]) -> dict[str, str]:
+def declared_queues(living: Iterable[tuple[Any, ...]]) -> Mapping[str, str]:
     """Return the queue of each workflow, as the newest worker that knows it declares it."""
-    return {name: one.queue for peer in map(Peer._make, living) for name, one in known_in(peer.accepts).items()}
+    oldest_first = [_queue_by_workflow(peer.accepts) for peer in map(Peer._make, living)]
+    return ChainMap(*reversed(oldest_first))
+
+
+@lru_cache(maxsize=256)
+def _queue_by_workflow(accepts: str | None) -> dict[str, str]:
+    return {name: definition.queue for name, definition in known_in(accepts).items()}
 
 
 def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
 from osprotocol._engine.views.durations import History, read_buckets, read_history
 from osprotocol._engine.views.schedules import skipping_since
-from osprotocol._engine.views.statistics import Decisions, count_decisions
+from osprotocol._engine.views.statistics import Decisions, count_decisions, count_workflow
 from osprotocol._store.database import Database
+from osprotocol.protocol.statistics import WorkflowStatistics
 
 
 class Diagnostics:
@@ -26,6 +27,10 @@ class Diagnostics:
     async def duration_buckets(self) -> dict[tuple[str, str, int], tuple[int, int]]:
         """Return the counters of the duration histogram."""
         return await self._database.read(read_buckets)
+
+    async def statistics_of(self, workflow: str) -> WorkflowStatistics | None:
+        """Return the statistics of a workflow; None if it has no runs."""
+        return await self._database.read(lambda reader: count_workflow(reader, workflow))
 
     async def history(self, workflow: str) -> History:
         """Return the last two days of a workflow."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -22,6 +22,10 @@ T = TypeVar("T")
 _OBSERVE_WORKERS_S = 600.0
 
 
+async def _no_log(at_least: int) -> int:
+    return 0
+
+
 @dataclass(eq=False, repr=False)
 class Database:
     """An open database. It shares the connections and the group commit of its engine, which also closes them.
@@ -31,6 +35,7 @@ class Database:
         ids: the engine's source of ids and random numbers. Tests seed it, so its values can be reproducible.
         subscribe: sets the given event after every commit of any process. Returns a function that unsubscribes.
         wake_subscribers: sets the events of this process's subscribers now.
+        held_log_bytes: how much of SQLite's write-ahead log a reader holds, if at least the given size; else 0.
     """
 
     _store: Store
@@ -40,6 +45,7 @@ class Database:
     ids: Ids
     subscribe: Callable[[asyncio.Event], Callable[[], None]]
     wake_subscribers: Callable[[], None]
+    held_log_bytes: Callable[[int], Awaitable[int]] = _no_log
 
     @property
     def path(self) -> Path | None:

@@ -250,9 +250,7 @@ async def test_arguments_of_the_tools_for_runs_are_checked() -> None:
 
 
 def test_names_that_models_cannot_spell_are_written_otherwise() -> None:
-    infos = [_workflow("agents.greet").info.model_copy(update={"name": name}) for name in ("é x", "ü x", "answer")]
-    names = tools.workflows_by_tool(infos)
-    assert {name: info.name for name, info in names.items()} == {"_x": "é x", "_x_2": "ü x", "answer_2": "answer"}
+    assert tools.workflows_by_tool(("é x", "ü x", "answer")) == {"_x": "é x", "_x_2": "ü x", "answer_2": "answer"}
 
 
 # ------------------------------------------------------------------------------------------------------------- tasks

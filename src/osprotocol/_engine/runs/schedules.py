@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
+from functools import lru_cache
 from itertools import islice
 
 from osprotocol._engine.runs import deleted_ticks
@@ -65,9 +66,14 @@ def next_due(rows: Rows, now: int) -> int | None:
 
 def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
     """Return the due schedules with their times, and the next due time, for the workflows that this process knows."""
-    names = [name + NEWER * count for name in list(known_workflows()) for count in range(NEWEST_FORMAT)]
-    found = rows("coming_schedules", (encode(names), now))
+    found = rows("coming_schedules", (_stored_names(tuple(known_workflows())), now))
     return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
+
+
+@lru_cache(maxsize=1)
+def _stored_names(workflows: tuple[str, ...]) -> str:
+    """Return, as JSON, every spelling that these workflows can have in a schedule."""
+    return encode([name + NEWER * count for name in workflows for count in range(NEWEST_FORMAT)])
 
 
 def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:

@@ -46,17 +46,22 @@ def worker_name(reader: Reader, peer: Peer) -> str:
 def workers_of(reader: Reader, kind: PauseKind, name: str) -> list[Peer]:
     """Return the workers that may execute the runs of a queue or workflow."""
     peers = [peer for peer in map(Peer._make, reader.rows_for_display("living_workers")) if peer.stopped_at is None]
+    if kind == "workflow":
+        return [peer for peer in peers if _has_workflow(peer, name)]
     # The first releases know no queues, so other workers say which workflows a queue has.
     in_queue = {workflow for peer in peers for workflow, one in known_in(peer.accepts).items() if one.queue == name}
 
     def is_concerned(peer: Peer) -> bool:
         _, served = definitions_in(peer.workflows, peer.accepts)
-        if kind == "workflow":
-            return name in served or (peer.format > FIRST_FORMAT and name in known_in(peer.accepts))
         has_queue = name in queues_in(peer.queues, peer.accepts) or (peer.queues is None and peer.format > FIRST_FORMAT)
         return has_queue or any(one.queue == name or workflow in in_queue for workflow, one in served.items())
 
     return list(filter(is_concerned, peers))
+
+
+def _has_workflow(peer: Peer, name: str) -> bool:
+    _, served = definitions_in(peer.workflows, peer.accepts)
+    return name in served or (peer.format > FIRST_FORMAT and name in known_in(peer.accepts))
 
 
 def pause_of(reader: Reader, run: RunState) -> tuple[RunState, PauseKind, str] | None:

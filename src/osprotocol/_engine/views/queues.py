@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
@@ -19,7 +19,7 @@ from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.snapshot import retrying_of
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._runtime.versions import Peer, codes_in, definitions_in, known_in
+from osprotocol._runtime.versions import Peer, definitions_in, known_in
 from osprotocol._store.interface import Reader
 from osprotocol._store.reader import Need
 from osprotocol._values.json import decode_or
@@ -68,20 +68,34 @@ class _Lane:
     ended: list[Ended] = field(default_factory=list)
 
 
-def read_queues(reader: Reader, now: int, is_alive: Callable[[int], bool]) -> list[QueueHealth]:
-    """Return every workflow with runs, workers, a schedule or a pause, once for each of its queues, sorted by name."""
-    reader.fetch(first_needs(now))
-    return _Survey(reader, now, is_alive).read()
+def read_queues(
+    reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None = None
+) -> list[QueueHealth]:
+    """Return every workflow with runs, workers, a schedule or a pause, once for each of its queues, sorted by name.
+
+    With `workflows`, return only those.
+    """
+    reader.fetch(first_needs(now, workflows))
+    return _Survey(reader, now, is_alive, workflows).read()
 
 
-def first_needs(now: int) -> list[Need]:
+def first_needs(now: int, workflows: Collection[str] | None) -> list[Need]:
     """Return the queries with which `read_queues` begins."""
-    always = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules", "ended_workflows"
-    return [("unfinished_groups", (now,)), *((query, ()) for query in always)]
+    always = "living_workers", "code_of_workers", "pauses", "open_attention", "all_schedules"
+    return [("unfinished_groups", (now,)), *((query, ()) for query in always), *_ended_needs(workflows)]
+
+
+def _ended_needs(workflows: Collection[str] | None) -> list[Need]:
+    if workflows is None:
+        return [("ended_workflows", ())]
+    return [("ended_workflow", (name,)) for name in workflows]
 
 
 class _Survey:
-    def __init__(self, reader: Reader, now: int, is_alive: Callable[[int], bool]) -> None:
+    def __init__(
+        self, reader: Reader, now: int, is_alive: Callable[[int], bool], workflows: Collection[str] | None
+    ) -> None:
+        self._wanted = workflows
         self._reader, self._now, self._load = reader, now, cache(reader.load)
         self._peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
         self._died_at = {peer.key: peer.seen_at for peer in self._peers if not is_alive(peer.key)}
@@ -90,7 +104,13 @@ class _Survey:
         # The newest worker knows the queue of a workflow, and a running one knows better than one that has left.
         code = [accepts for _, accepts in reader.rows_for_display("code_of_workers")]
         code += [peer.accepts for peer in self._alive]
-        self._declared = {name: one.queue for accepts in code for name, one in known_in(accepts).items()}
+        self._declared = {name: known[name].queue for known in map(known_in, code) for name in self._wanted_in(known)}
+
+    def _is_wanted(self, workflow: str) -> bool:
+        return self._wanted is None or workflow in self._wanted
+
+    def _wanted_in(self, names: Collection[str]) -> Collection[str]:
+        return names if self._wanted is None else [name for name in self._wanted if name in names]
 
     def _lane(self, workflow: str, chosen: str | None = None) -> _Lane:
         lane = self._lanes[workflow, chosen or self._declared.get(workflow, DEFAULT_QUEUE)]
@@ -100,23 +120,35 @@ class _Survey:
     def read(self) -> list[QueueHealth]:
         reader, pauses = self._reader, read_pauses(self._reader)
         self._add_unfinished()
-        for one in map(Schedule._make, reader.rows("all_schedules")):
-            lane = self._lane(one.workflow, decode_or(one.options, dict, {}).get("queue"))
-            if one.next_at is not None and one.next_at <= self._now:
-                lane.ready_by_instant[one.next_at] += 1
-        names = [name for (name,) in reader.rows_for_display("ended_workflows")]
+        self._add_schedules()
+        names = [name for need in _ended_needs(self._wanted) for (name,) in reader.rows_for_display(*need)]
         for run in read_ended(reader, names, self._now, 1):
             self._lane(run.workflow, run.queue).ended.append(run)
-        names += [name for peer in self._peers for name in codes_in(peer.workflows)]
-        for name in (*names, *(one.name for one in pauses if one.kind == "workflow")):
+        for peer in self._peers:
+            selected, _ = definitions_in(peer.workflows, peer.accepts)
+            names += self._wanted_in(selected)
+        for name in names:
+            self._lane(name)
+        self._add_paused(pauses)
+        lanes = sorted((workflow, queue) for workflow, queue in self._lanes if self._is_wanted(workflow))
+        return reader.map(lambda lane: self._shown(*lane, pauses), lanes)
+
+    def _add_schedules(self) -> None:
+        for schedule in map(Schedule._make, self._reader.rows("all_schedules")):
+            lane = self._lane(schedule.workflow, decode_or(schedule.options, dict, {}).get("queue"))
+            if schedule.next_at is not None and schedule.next_at <= self._now:
+                lane.ready_by_instant[schedule.next_at] += 1
+
+    def _add_paused(self, pauses: list[PauseInfo]) -> None:
+        for name in (pause.name for pause in pauses if pause.kind == "workflow"):
             self._lane(name)
         for queue in {one.name for one in pauses if one.kind == "queue"} - {queue for _, queue in self._lanes}:
             self._lane("", queue)
-        return reader.map(lambda lane: self._shown(*lane, pauses), sorted(self._lanes))
 
     def _add_unfinished(self) -> None:
         rows = self._reader.rows_for_display
         groups = list(map(_Group._make, rows("unfinished_groups", (self._now,))))
+        groups = [group for group in groups if self._is_wanted(group.workflow)]
         self._reader.prefetch("load_run", ((one.key,) for one in groups if one.owner is None))
         for group in groups:
             if group.owner is None:
@@ -131,7 +163,10 @@ class _Survey:
                 lane.ready_by_instant[self._died_at[group.owner]] += group.runs
             elif group.owner is not None:
                 lane.executing += group.runs
-        has_retries = any(one.retrying for one in groups)
+        self._add_troubled(has_retries=any(group.retrying for group in groups))
+
+    def _add_troubled(self, *, has_retries: bool) -> None:
+        rows = self._reader.rows_for_display
         for workflow, queue, key, paused_us, text in rows("retrying_runs") if has_retries else ():
             if found := _RETRY_TIMES.match(text):
                 since, failed_at, until = map(int, found.groups())

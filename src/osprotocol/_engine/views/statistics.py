@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from osprotocol._foundation.clock import US_PER_S, to_datetime
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
+from osprotocol._store.reader import Need
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
 
@@ -46,6 +47,17 @@ def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> 
         median_wait_ms=_median(waits),
         workflows=tuple(_by_workflow(counts, waits, lengths)),
     )
+
+
+def count_workflow(reader: Reader, workflow: str) -> WorkflowStatistics | None:
+    """Return what `count` has about one workflow; None if it has no runs."""
+    needs: list[Need] = [
+        ("count_runs_of_workflow", (workflow, workflow)),
+        ("newest_waits", (_NEWEST,)),
+        ("newest_lengths", (_NEWEST,)),
+    ]
+    counts, waits, lengths = reader.map(lambda need: reader.rows(*need), needs)
+    return next(iter(_by_workflow(counts, waits, lengths)), None)
 
 
 def _median(rows: list[tuple[Any, ...]], workflow: str | None = None) -> int | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 from typing import Any
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
@@ -51,7 +52,7 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
     runs, holds_since = held
     if status == "alive" and not is_alive(key):
         status = "dead" if stopped_at is None else "stopped"
-    selected, definitions = definitions_in(workflows, accepts)
+    queue_names, selected, children = _sorted_names(workflows, accepts, queues)
     is_working = status == "alive" and stopped_at is None
     # An idle worker of an earlier release writes no heartbeats.
     is_silent_by_design = abandoned is None and not runs
@@ -63,14 +64,22 @@ def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool])
         status=status,
         started_at=to_datetime(started_at),
         seen_at=to_datetime(seen_at),
-        queues=tuple(sorted({one.queue for one in definitions.values()} | queues_in(queues, accepts))),
-        workflows=tuple(sorted(selected)),
-        child_workflows=tuple(sorted(definitions.keys() - selected)),
+        queues=queue_names,
+        workflows=selected,
+        child_workflows=children,
         runs=runs,
         abandoned_threads=abandoned,
         blocked_since=None if since is None else to_datetime(since),
         problem=_problem(None if since is None else (now - since) // US_PER_S, abandoned),
     )
+
+
+@lru_cache(maxsize=256)
+def _sorted_names(workflows: str, accepts: str | None, queues: str | None) -> tuple[tuple[str, ...], ...]:
+    """Return a worker's queues, its workflows, and those that it executes only as children, from its columns."""
+    selected, definitions = definitions_in(workflows, accepts)
+    served = {definition.queue for definition in definitions.values()} | queues_in(queues, accepts)
+    return tuple(sorted(served)), tuple(sorted(selected)), tuple(sorted(definitions.keys() - selected))
 
 
 def split_worker_problem(problem: str) -> tuple[str, str]:

@@ -11,7 +11,7 @@ from osprotocol.protocol._queues import QueueHealth
 Kind = Literal[
     "no-worker", "deadlock", "jammed", "worker", "hung", "retrying", "stopped", "backlog", "limited", "paused",
     "schedule", "failed", "expired", "timed-out", "callback", "unanswerable", "refused", "skipped", "webhook",
-    "notification", "cleanup",
+    "notification", "cleanup", "growing-log",
 ]  # fmt: skip
 Severity = Literal["critical", "warning", "info"]
 """``info`` can be part of a healthy day: it is shown, and neither sent nor alerted on."""
@@ -24,7 +24,8 @@ class Incident:
     """One cause of work, deliveries or notifications not happening.
 
     Attributes:
-        subject: the workflow, queue, worker, schedule, receiver, webhook or channel. With `kind`, it is the identity.
+        subject: the workflow, queue, worker, schedule, receiver, webhook or channel, or ``database``. With `kind`, it
+            is the identity.
         count: of the runs, requests, deliveries or addresses that it affects.
         since: None if nothing records when it began.
         summary: a sentence without its full stop, and without data of a run.

@@ -63,6 +63,7 @@ def find_incidents(
     survey = survey.limited_to(workflows)
     rules = _without_worker, _blocked, _hung, _backlogs, _of_lanes, _paused, _of_schedules, _counted, _unanswerable
     found = [one for rule in rules for one in rule(survey)]
+    found += _growing_log(survey)
     if workflows is not None:
         found = [replace(one, detail=without_hidden_child(one.detail, workflows.__contains__)) for one in found]
     for one in (*_of_webhooks(survey), *_of_notifications(survey)):
@@ -370,4 +371,17 @@ def _of_notifications(survey: Survey) -> Iterator[Incident]:
             f"'osp reach {failing[0].owner} --test' tries again" if failing else "start 'osp serve' with this channel",
             "settings", "; ".join(f"{one.owner} by {channel}: {one.problem}" for one in failing[:_NAMED]),
             fails_doctor=bool(failing) and channel != PUSH,
+        )  # fmt: skip
+
+
+# --------------------------------------------------------------------------- database
+
+
+def _growing_log(survey: Survey) -> Iterator[Incident]:
+    if survey.held_log_bytes:
+        yield Incident(
+            "growing-log", "database", 1, None, "warning",
+            f"SQLite's write-ahead log has grown by {survey.held_log_bytes / 1e6:,.0f} MB during a long read",
+            "end the read transaction, or close its program; never delete the -wal file", "",
+            "it can fill the disk; 'lsof' on the database lists who has it open, such as a database browser or backup",
         )  # fmt: skip

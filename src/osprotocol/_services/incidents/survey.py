@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
@@ -35,6 +35,8 @@ from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.webhook import WebhookInfo
 
 _REQUEST_GROUPS: Final = 100
+_NOTABLE_LOG_BYTES: Final = 64 << 20
+"""Sixteen times the usual size of SQLite's write-ahead log."""
 _SMALL_TABLES: Final = (
     "holders_with_children", "unsuccessful_workflows", "duration_buckets", "all_webhooks", "all_receivers",
     "all_addresses", "next_notifications",
@@ -71,6 +73,7 @@ class Survey:
         losses: the stored runs of the last hour that failed, expired or timed out.
         tallies: see `_store/tallies.py`.
         receivers: the workflow that each starts, if any.
+        held_log_bytes: how much of SQLite's write-ahead log a reader keeps from being reused; 0 if it is little.
     """
 
     at: datetime
@@ -87,6 +90,7 @@ class Survey:
     receivers: Mapping[str, str | None] = field(default_factory=dict)
     webhooks: Sequence[WebhookInfo] = ()
     undelivered: Sequence[Undelivered] = ()
+    held_log_bytes: int = 0
 
     def limited_to(self, workflows: Collection[str] | None) -> Survey:
         """Return only what concerns some workflows; with None, everything."""
@@ -113,25 +117,42 @@ class Survey:
         return self.receivers.get(tally.subject) if tally.kind in ("refused", "skipped") else tally.subject
 
 
-async def take_survey(database: Database, *, is_thorough: bool = False) -> Survey:
-    """Read a survey. Unless it `is_thorough`, it checks only the largest groups of open requests."""
+async def take_survey(
+    database: Database, *, is_thorough: bool = False, workflows: Collection[str] | None = None
+) -> Survey:
+    """Read a survey of some workflows, or of everything.
+
+    Unless it `is_thorough`, it checks only the largest groups of open requests.
+    """
     is_alive, groups = database.observe_workers(), ALL_ROWS if is_thorough else _REQUEST_GROUPS
-    return await database.read(lambda reader: read_survey(reader, database.clock.now(), is_alive, groups))
+    survey = await database.read(lambda reader: read_survey(reader, database.clock.now(), is_alive, groups, workflows))
+    if workflows is not None:
+        return survey.limited_to(workflows)
+    # After the snapshot, which would itself hold the log.
+    return replace(survey, held_log_bytes=await database.held_log_bytes(_NOTABLE_LOG_BYTES))
 
 
-def read_survey(reader: Reader, now: int, is_alive: Callable[[int], bool], groups: int = ALL_ROWS) -> Survey:
-    """Return the survey at an instant, for at most so many `groups` of open requests."""
+def read_survey(
+    reader: Reader,
+    now: int,
+    is_alive: Callable[[int], bool],
+    groups: int = ALL_ROWS,
+    workflows: Collection[str] | None = None,
+) -> Survey:
+    """Return the survey at an instant, with at most so many `groups` of open requests and the queues of `workflows`."""
     rows = reader.rows_for_display
     of_workers, of_requests = ("all_workers", (limits.PAGE_SIZE,)), ("alike_requests", (groups,))
     needs = of_workers, of_requests, ("silent_runs", (now - SILENT_US,)), ("find_setting", (tallies.SETTING,))
-    reader.fetch([*first_needs(now), *needs, ("any_user", ('%"approver"%',)), *((one, ()) for one in _SMALL_TABLES)])
+    reader.fetch(
+        [*first_needs(now, workflows), *needs, ("any_user", ('%"approver"%',)), *((one, ()) for one in _SMALL_TABLES)]
+    )
     peers = [one for one in map(Peer._make, rows("living_workers")) if is_alive(one.key)]
     workers = [one for row in rows(*of_workers) if (one := worker_info(row, now, is_alive)).status == "alive"]
     jammed = {run_id: reason for peer in peers for run_id, reason in jammed_in(peer.accepts).items()}
     responsive = {peer.id for peer in peers} - {one.id for one in workers if one.blocked_since}
     roster = Roster(reader.query, now)
     parts: dict[str, Callable[[], Any]] = {  # they share their round trips
-        "queues": lambda: read_queues(reader, now, is_alive),
+        "queues": lambda: read_queues(reader, now, is_alive, workflows),
         "schedules": lambda: all_schedules(reader, now),
         "deadlocks": lambda: all_cycles(reader),
         "jams": lambda: [(run, jammed[run.id]) for run in reader.map(reader.find, list(jammed)) if run is not None],

@@ -25,6 +25,15 @@ FROM requests q WHERE status = 'open' AND /* indexed */ (kind = 'attention');
 -- name: ended_workflows
 SELECT workflow FROM ended_runs GROUP BY workflow HAVING sum(runs) > 0;
 
+-- name: count_runs_of_workflow
+SELECT workflow, status, CAST(sum(runs) AS bigint), CAST(sum(runs * continued) AS bigint) FROM (
+  SELECT workflow, status, runs, continued FROM ended_runs WHERE workflow = ?
+  UNION ALL SELECT workflow || '', status, 1, 0 FROM runs WHERE /* indexed */ (ended_at IS NULL) AND workflow || '' = ?
+) AS counted GROUP BY workflow, status HAVING sum(runs) > 0;
+
+-- name: ended_workflow
+SELECT workflow FROM ended_runs WHERE workflow = ? GROUP BY workflow HAVING sum(runs) > 0;
+
 -- name: duration_buckets
 SELECT workflow, status, bucket, sum(timed), sum(timed_ms) FROM ended_runs
 WHERE bucket > 0 AND status <> 'cancelled' GROUP BY workflow, status, bucket;

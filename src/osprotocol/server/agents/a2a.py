@@ -226,15 +226,16 @@ class _Methods:
 
     def _workflow_for(self, message: dict[str, Any]) -> WorkflowInfo:
         """The workflow that a message is for: that of the address, the only one, or the one that it names."""
-        infos = {info.name: info for info in self.gateway.engine.workflows()}
+        catalog = self.gateway.engine._catalog()
         metadata = message.get("metadata")
         name = self._workflow or (metadata.get("skill") if isinstance(metadata, dict) else None)
-        if name is None and len(infos) == 1:
-            return next(iter(infos.values()))
-        if name not in infos:
-            problem = f"name a workflow in its metadata, as 'skill': {', '.join(infos)}; or send it to /a2a/WORKFLOW"
+        if name is None and len(catalog.names) == 1:
+            [name] = catalog.names
+        if not isinstance(name, str) or name not in catalog.names:
+            names = ", ".join(sorted(catalog.names))
+            problem = f"name a workflow in its metadata, as 'skill': {names}; or send it to /a2a/WORKFLOW"
             raise e.InvalidValueError("message", (("$.message.metadata.skill", problem),))
-        return infos[str(name)]
+        return catalog.describe(name)
 
     async def _take_answer(self, message: dict[str, Any]) -> Update:
         update = await self._find(message["taskId"])

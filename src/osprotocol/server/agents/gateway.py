@@ -14,7 +14,7 @@ from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._text.refusals import TEXT_IS_TRUE
 from osprotocol.client import Client
 from osprotocol.engine import Engine, Update, is_for
-from osprotocol.errors import RunNotFoundError, UnknownWorkflowError
+from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.approval import Channel
 from osprotocol.protocol.http import ApproveBody, RespondBody
 from osprotocol.protocol.request import Request
@@ -99,10 +99,9 @@ class Gateway:
             UnknownWorkflowError: there is no such workflow, or none for this person.
             InvalidValueError: the input is not valid.
         """
-        info_by_name = {info.name: info for info in self.engine.workflows()}
-        if name not in info_by_name:
-            raise UnknownWorkflowError(name, tuple(info_by_name))
-        workflow = known_workflows().get(name) or served_workflow(info_by_name[name])
+        catalog = self.engine._catalog()
+        catalog.require(name)
+        workflow = known_workflows().get(name) or served_workflow(catalog.describe(name))
         return await self._start(workflow, workflow.parameters.dump_given(given), options)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:

@@ -15,7 +15,7 @@ from mcp.server.context import ServerRequestContext
 from mcp.server.lowlevel.server import Server
 from mcp.server.request_state import RequestStateBoundary, RequestStateSecurity
 from mcp.shared.exceptions import MCPError
-from mcp.shared.inbound import MCP_NAME_HEADER, decode_header_value
+from mcp.shared.inbound import MCP_METHOD_HEADER, MCP_NAME_HEADER, decode_header_value
 from mcp_types.version import MODERN_PROTOCOL_VERSIONS
 
 from osprotocol import __version__, _compat
@@ -37,7 +37,7 @@ from osprotocol.server.agents.elicitation import form_of, key_of, link_to, value
 from osprotocol.server.agents.gateway import Gateway, find, wait_until
 from osprotocol.server.agents.mcp_back_channel import back_channel_of
 from osprotocol.server.agents.run_status import message_of, state_of, text_of
-from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflows_by_tool
+from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflow_of_tool
 
 TASKS = "io.modelcontextprotocol/tasks"
 STATE_S = 86_400.0
@@ -155,6 +155,13 @@ def _for_tasks(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> C
     return handle_task
 
 
+def _called_tool(ctx: Context) -> str | None:
+    """The tool that an HTTP request calls. The SDK lists the tools before each call, to find the schema of that one."""
+    if ctx.request is None or ctx.request.headers.get(MCP_METHOD_HEADER) != "tools/call":
+        return None
+    return decode_header_value(ctx.request.headers.get(MCP_NAME_HEADER))
+
+
 class _Handlers:
     """The methods of the server."""
 
@@ -163,7 +170,8 @@ class _Handlers:
         self._patience_s = patience_s
 
     async def list_tools(self, ctx: Context, params: Any) -> dict[str, Any]:
-        return {"resultType": "complete", "tools": tools_of(self._gateway_of(ctx)), "ttlMs": 0, "cacheScope": "private"}
+        tools = tools_of(self._gateway_of(ctx), only=_called_tool(ctx))
+        return {"resultType": "complete", "tools": tools, "ttlMs": 0, "cacheScope": "private"}
 
     async def call_tool(self, ctx: Context, params: types.CallToolRequestParams) -> dict[str, Any]:
         gateway, given = self._gateway_of(ctx), params.arguments or {}
@@ -173,10 +181,10 @@ class _Handlers:
                 return content(await tool.call(gateway, given))
             run_id = params.request_state  # sealed: ours, for this person and these arguments
             if run_id is None:
-                workflow = workflows_by_tool(gateway.engine.workflows()).get(params.name)
+                workflow = workflow_of_tool(gateway, params.name)
                 if workflow is None:
                     raise MCPError(code=types.INVALID_PARAMS, message=f"unknown tool: {params.name[:80]}")
-                run_id = (await gateway.start(workflow.name, given)).run_id
+                run_id = (await gateway.start(workflow, given)).run_id
             responses = {key: one.model_dump(by_alias=True) for key, one in (params.input_responses or {}).items()}
             return await self._follow(ctx, gateway, run_id, responses)
         except OSProtocolError as error:

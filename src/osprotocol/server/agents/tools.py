@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any
 
 from osprotocol._lifecycle.interrupts import is_interrupt
@@ -12,7 +13,6 @@ from osprotocol._lifecycle.schema import problems_in
 from osprotocol._text.refusals import is_refusal
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import InvalidValueError
-from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.gateway import Gateway, wait_until
 from osprotocol.server.agents.run_status import STATE_SCHEMA, state_of
@@ -202,22 +202,31 @@ RUN_TOOLS = {
 }
 
 
-def workflows_by_tool(infos: Iterable[WorkflowInfo]) -> dict[str, WorkflowInfo]:
+def workflow_of_tool(gateway: Gateway, tool: str) -> str | None:
+    """The name of the workflow that a tool starts, if this person sees it."""
+    return workflows_by_tool(tuple(gateway.engine._catalog().names)).get(tool)
+
+
+@lru_cache(maxsize=256)
+def workflows_by_tool(workflows: tuple[str, ...]) -> Mapping[str, str]:
     """The workflows by the names of their tools, which models spell with fewer characters than we do."""
-    found: dict[str, WorkflowInfo] = {}
-    for info in infos:
-        word = re.sub(r"[^A-Za-z0-9_-]+", "_", info.name)[:_NAME_CHARACTERS]
+    found: dict[str, str] = {}
+    for workflow in sorted(workflows):
+        word = re.sub(r"[^A-Za-z0-9_-]+", "_", workflow)[:_NAME_CHARACTERS]
         name, number = word, 1
         while name in found or name in RUN_TOOLS:
             number += 1
             name = f"{word[: _NAME_CHARACTERS - 5]}_{number}"
-        found[name] = info
+        found[name] = workflow
     return found
 
 
-def tools_of(gateway: Gateway) -> list[dict[str, Any]]:
-    """What this person may use."""
-    infos = workflows_by_tool(gateway.engine.workflows()) if gateway.may(Permission.START) else {}
+def tools_of(gateway: Gateway, only: str | None = None) -> list[dict[str, Any]]:
+    """What this person may use. With `only`, it leaves out the workflows of other tools."""
+    catalog = gateway.engine._catalog()
+    workflows = workflows_by_tool(tuple(catalog.names)) if gateway.may(Permission.START) else {}
+    wanted = workflows if only is None else [only]
+    infos = {tool: catalog.describe(workflows[tool]) for tool in wanted if tool in workflows}
     flows = [
         {
             "name": name,

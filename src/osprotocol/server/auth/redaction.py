@@ -112,7 +112,7 @@ def redact_result(data: bytes, workflow: str) -> bytes:
 
 def _schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
     known: Workflow[..., Any] | None = known_workflows().get(workflow or "")
-    return (None, None) if known is None else (known.info.input_schema, known.info.output_schema)
+    return (None, None) if known is None else (known.parameters.schema, known.output.schema())
 
 
 def _redact_outcome(result: Any, kind: str, name: str | None) -> Any:

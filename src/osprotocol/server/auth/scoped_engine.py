@@ -13,6 +13,7 @@ from dataclasses import replace
 from inspect import iscoroutinefunction
 from typing import Any, TypeVar, cast
 
+from osprotocol._definition.catalog import Catalog
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
@@ -332,7 +333,7 @@ class ScopedEngine:
         if kind == "queue":
             self._who.check_unlimited("pause or resume a queue")
         elif not self._who.sees(name):
-            raise UnknownWorkflowError(name, tuple(info.name for info in self.workflows()))
+            raise UnknownWorkflowError(name, tuple(sorted(self._catalog().names)))
         return redact_model(await self._engine.set_paused(kind, name, paused, reason, by), fully=self._fully)
 
     async def snapshots(self, run_ids: Sequence[str]) -> dict[str, RunSnapshot]:
@@ -374,7 +375,10 @@ class ScopedEngine:
 
     def workflows(self) -> list[WorkflowInfo]:
         """Return the visible workflows."""
-        return [info for info in self._engine.workflows() if self._who.sees(info.name)]
+        return self._catalog().describe_all()
+
+    def _catalog(self) -> Catalog:
+        return self._engine._catalog().limited_to(self._who.workflows)
 
     async def workers(self) -> list[WorkerInfo]:
         """Return the workers. A limited principal gets those that serve its workflows, and counts only its runs."""
@@ -408,7 +412,7 @@ class ScopedEngine:
     async def incidents(self, workflow: str | None = None) -> tuple[list[Incident], list[QueueHealth], int]:
         """Return the visible incidents, redacted, with `queues` and the number of running workers."""
         names = self._who.workflows if workflow is None else list(filter(self._who.sees, [workflow]))
-        survey = (await take_survey(self._engine.database)).limited_to(names)
+        survey = await take_survey(self._engine.database, workflows=names)
         queues = self._visible_queues(survey.queues)
         found = find_incidents(replace(survey, queues=queues), is_admin=self._who.may(Permission.WEBHOOKS))
         redacted = [replace(one, detail=redact_text(one.detail, fully=self._fully)) for one in found]

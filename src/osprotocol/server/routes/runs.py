@@ -53,7 +53,6 @@ from osprotocol.server.http.responses import (
 )
 from osprotocol.server.query_parameters import check_one_workflow
 from osprotocol.server.routes import api_router
-from osprotocol.server.routes.workflows import find_workflow
 from osprotocol.server.state import Here, ScopedState
 from osprotocol.workflow import Workflow, known_workflows
 
@@ -131,7 +130,8 @@ def find_startable(here: ScopedState, name: str) -> Workflow[..., Any]:
     Raises:
         UnknownWorkflowError: there is none of that name, or none for this principal.
     """
-    return known_workflows()[find_workflow(here, name).name]
+    here.engine._catalog().require(name)
+    return known_workflows()[name]
 
 
 async def _exists(here: ScopedState, body: StartBody) -> bool:

@@ -23,10 +23,7 @@ def find_workflow(here: ScopedState, name: str) -> WorkflowInfo:
     Raises:
         UnknownWorkflowError: there is none.
     """
-    known = {info.name: info for info in here.client.workflows()}
-    if name not in known:
-        raise UnknownWorkflowError(name, tuple(known))
-    return known[name]
+    return here.engine._catalog().describe(name)
 
 
 @router.get("/workflows", responses=responses_of(Page[WorkflowInfo], *READ_ERRORS))

@@ -101,7 +101,7 @@ async def _ways(here: ScopedState, text: str) -> dict[str, list[Way]]:
     ways = [way for needed, way in _WAYS if who.may(needed)]
     if not text:
         return {"Pages and actions": ways}
-    workflows = [(quote(one.name, safe=""), one.name) for one in here.client.workflows()]
+    workflows = [(quote(name, safe=""), name) for name in sorted(here.engine._catalog().names)]
     if who.may(Permission.START):
         ways += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
     users = await here.services.users.all() if who.may(Permission.PEOPLE) else []

@@ -83,7 +83,7 @@ async def show(
     start = max(0, start)
     shown = items[start : start + _SHOWN]
     workflows = {only.workflow, *(one.workflow for one in (*everything, *items))}
-    workflows |= {one.name for one in here.engine.workflows()} if only.query else set()
+    workflows |= set(here.engine._catalog().names) if only.query else set()
     is_chosen = question is not None
     if question is None and shown:
         question = await question_of(here, shown[0])

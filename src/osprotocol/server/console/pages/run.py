@@ -82,7 +82,7 @@ async def _page(
         chapter_page=(run.chapter_event - 1) // EVENTS_PER_PAGE + 1,
         is_paused=is_paused(run),
         may_steer=here.who.may(Permission.STEER),
-        can_start=here.who.may(Permission.START) and run.workflow in {one.name for one in here.client.workflows()},
+        can_start=here.who.may(Permission.START) and run.workflow in here.engine._catalog().names,
         answerable=mine,
         question=await question_of(here, mine[0], run=run) if mine else None,
         open_requests=open_requests,

@@ -74,9 +74,7 @@ async def runs_page(request: Request, here: Here, who: Annotated[Principal, allo
         without=without(query),
         any_time=dict.fromkeys(TIMES),
         statuses=[status.value for status in RunStatus],
-        workflows=sorted(
-            {info.name for info in here.client.workflows()} | {one.workflow for one in statistics.workflows}
-        ),
+        workflows=sorted(set(here.engine._catalog().names) | {one.workflow for one in statistics.workflows}),
         periods={name: period.words for name, period in PERIODS.items()},
         actions=actions_on(chosen.status),
         may_steer=who.may(Permission.STEER),

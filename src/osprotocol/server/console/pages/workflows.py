@@ -110,7 +110,7 @@ async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -
         return f"/runs?{urlencode({'workflow': name, 'status': status, **bounds})}"
 
     incidents, queues, _ = await here.scoped.incidents(name)
-    is_elsewhere = queues and all(info.name != name for info in here.client.workflows())
+    is_elsewhere = queues and name not in here.engine._catalog().names
     info = None if is_elsewhere else find_workflow(here, name)
     return await render(
         http,
@@ -121,7 +121,7 @@ async def workflow_page(name: str, http: HttpRequest, here: Here, who: Reader) -
         incidents=incidents,
         trends=trends_of(await here.services.diagnostics.history(name), now(http), url_for),
         runs=(await here.engine.list_runs(Filter(workflow=name), _RECENT, None)).items,
-        counts=(await _counts(here)).get(name),
+        counts=await here.services.diagnostics.statistics_of(name),
         form=None if info is None or info.input_schema is None else Form(info.input_schema, label="Input"),
     )
 

@@ -1,0 +1,72 @@
+"""Measures how much of the write-ahead log a long read keeps SQLite from reusing."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+from pathlib import Path
+
+import apsw
+
+from osprotocol._foundation.clock import stand_still
+from osprotocol._sqlite.database import closed_on_error, give_up, open_connection, translated
+from osprotocol._sqlite.locks import FileLocks, hold_file
+
+_TRIES = 3
+_PAUSE_S = 0.1
+"""Between tries, so that ordinary reads can end."""
+_WRITER_TIMEOUT_S = 1.0
+
+_log = logging.getLogger("osprotocol")
+
+
+async def held_log_bytes(path: Path, at_least: int) -> int:
+    """Return how much of the log cannot be copied into the database; 0 if that is less than `at_least`.
+
+    The log's size proves nothing: after one large commit or a long read, it stays large until later commits. So this
+    first copies what it can, as the next commit would.
+    """
+    if _log_size(path) < at_least:
+        return 0
+    return await asyncio.to_thread(_measure, path, at_least)
+
+
+def _measure(path: Path, at_least: int) -> int:
+    connection = open_connection(path, "full")
+    with closed_on_error(connection):
+        locks = hold_file(path)
+    try:
+        with translated(path):
+            held = 0
+            for attempt in range(_TRIES):
+                if attempt:
+                    stand_still(_PAUSE_S)
+                _checkpoint(connection, locks)
+                [(_, pages, copied)] = connection.execute("PRAGMA wal_checkpoint(NOOP)")
+                held = int((pages - copied) * connection.pragma("page_size"))
+                if held < at_least:
+                    return 0
+            return held
+    finally:
+        with locks.released():
+            give_up(connection)
+
+
+def _log_size(path: Path) -> int:
+    with contextlib.suppress(FileNotFoundError):
+        return os.stat(f"{os.path.realpath(path)}-wal").st_size
+    return 0
+
+
+def _checkpoint(connection: apsw.Connection, locks: FileLocks) -> None:
+    """Copy as the only writer, because this process can lose SQLite's own locks. It waits for no reader."""
+    if not locks.begin_writing(_WRITER_TIMEOUT_S):
+        return
+    try:
+        connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+    except (apsw.FullError, apsw.IOError) as error:  # the log may have filled the disk, and must still be reported
+        _log.warning("%s: cannot copy the write-ahead log into the database: %s", locks.path, error)
+    finally:
+        locks.end_writing()
