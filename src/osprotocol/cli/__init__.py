@@ -11,7 +11,7 @@ from osprotocol._foundation.exit import process_exit
 from osprotocol.cli._collector import collector_paused, skip_last_collections
 
 _INTERRUPTED = 130
-_ONLY_PRINTING = ([], ["--help"], ["-h"], ["--version"])
+_ONLY_PRINTING: tuple[list[str], ...] = ([], ["--help"], ["-h"], ["--version"])
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
