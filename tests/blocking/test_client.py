@@ -84,7 +84,7 @@ def test_threads_share_one_connection() -> None:
 
 @pytest.mark.counts
 def test_a_start_opens_nothing_and_takes_few_calls() -> None:
-    """Counted are calls of Python functions, in the caller's thread and on the loop. Measured: 320."""
+    """Counted are calls of Python functions, in the caller's thread and in the writer's."""
     names: list[str] = []
 
     def called(frame: Any, event: str, _: Any) -> None:
@@ -97,16 +97,17 @@ def test_a_start_opens_nothing_and_takes_few_calls() -> None:
         return len(names) - before
 
     osprotocol.start(doubled, 1)
-    background().loop.call_soon_threadsafe(sys.setprofile, called)
+    (shared,) = background()._shared_by_target.values()
+    shared.engine.writer.thread.call(lambda: sys.setprofile(called))
     sys.setprofile(called)
     try:
         counts = sorted(calls_of_a_start() for _ in range(21))
     finally:
         sys.setprofile(None)
-        background().loop.call_soon_threadsafe(sys.setprofile, None)
-    assert "EmbeddedEngine.start" in names
+        shared.engine.writer.thread.call(lambda: sys.setprofile(None))
+    assert "Store.commit" in names
     assert "EmbeddedEngine.__init__" not in names
-    assert counts[5] <= 400  # timers of the loop may add to some of them
+    assert counts[5] <= 250
 
 
 def test_it_follows_the_url_and_handles_stay_with_their_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -56,12 +56,21 @@ class _Shared:
         if self.engine.capabilities["callbacks"]:
             self.engine.callbacks.off_the_loop = _in_new_thread
             self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
-        if hasattr(self.engine, "store") and self.path is None:
-            from osprotocol._blocking.direct import Direct  # a client over HTTP loads no engine
-
-            self.direct = Direct(self.engine, self.engine.store)
         self._file = None if self.path is None else identity_of(self.path)
+        if hasattr(self.engine, "store") and not has_green_threads():
+            self.direct = self._new_direct()
         return client
+
+    def _new_direct(self) -> Direct | None:
+        from osprotocol._blocking.direct import Direct, SqliteDirect  # a client over HTTP loads no engine
+
+        path, file = self.path, self._file
+        if path is None:
+            return Direct(self.engine)
+        try:
+            return SqliteDirect(self.engine, lambda: identity_of(path) == file)
+        except RuntimeError:
+            return None  # Python 3.12 starts no thread in an `atexit` function, and the loop needs none
 
     @property
     def path(self) -> str | None:
@@ -188,7 +197,15 @@ class Background:
     def direct(self, target: Target) -> Direct | None:
         """Return the way to an open database that the calling thread can take by itself, if there is one."""
         shared = self._shared_by_target.get(target)
-        return None if shared is None or is_greenlet() or threading.get_ident() == self.thread else shared.direct
+        return None if shared is None or is_greenlet() or self.is_own_thread() else shared.direct
+
+    def is_own_thread(self) -> bool:
+        """Return whether calls depend on the calling thread, as in a finalizer or a log handler that runs there."""
+        here = threading.get_ident()
+        for shared in self._shared_by_target.values():
+            if shared.direct is not None and shared.direct.thread == here:
+                return True
+        return here == self.thread
 
     def keep(self, held: list[Any], owner: object) -> None:
         """As `Route.keep`, but without a finalizer, in which Python would drop the exception of a signal handler."""

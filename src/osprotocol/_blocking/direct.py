@@ -1,4 +1,4 @@
-"""`Direct`: starts runs on PostgreSQL, and reads quick results, in the caller's thread.
+"""`Direct`: starts runs without the event loop, and on PostgreSQL also reads quick results.
 
 The way through the event loop and the writer takes longer than the commit. All but the plain case goes that way.
 """
@@ -8,10 +8,12 @@ from __future__ import annotations
 import asyncio
 import threading
 import weakref
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
+from osprotocol._blocking.forks import no_fork
 from osprotocol._engine.runs.start import StartCommands, accept
 from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._foundation.clock import monotonic_s
@@ -19,6 +21,7 @@ from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres.wakeup import CallerWakeup
+from osprotocol._store.interface import Store
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.large import LARGE_BYTES, large_value_in
@@ -30,7 +33,7 @@ from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._postgres.store import Store
+    from osprotocol._postgres.store import Store as PostgresStore
 
 T = TypeVar("T")
 _QUICK_S: Final = 1.0
@@ -38,16 +41,17 @@ _ON_ITS_WAY: Final = ("run.started", "run.claimed", "step.completed")
 
 
 class Started:
-    """A run that `Direct` has started or found. The store signals the changes of a new one while this lives."""
+    """A run that `Direct` has started or found. PostgreSQL signals the changes of a new one while this lives."""
 
     def __init__(self, store: Store, state: RunState, is_new: bool) -> None:
         self.id = state.id
         self.result: str | None = None
         self._store, self._state = store, state
-        self._changed = CallerWakeup() if is_new else None
+        self._changed = CallerWakeup() if is_new and not store.is_local else None
         if self._changed is not None:
             # A callback written in Python, as that of a weak dictionary, would drop a signal handler's exception.
-            store.signal_by_run[state.key] = weakref.ref(self._changed, partial(store.signal_by_run.pop, state.key))
+            signal_by_run = cast("PostgresStore", store).signal_by_run
+            signal_by_run[state.key] = weakref.ref(self._changed, partial(signal_by_run.pop, state.key))
 
     async def attach(self, engine: Any, workflow: Workflow[..., T] | None) -> Execution[T] | None:
         """On the loop: return a handle that follows the run; None if the engine is not the one that started it."""
@@ -65,7 +69,8 @@ class Started:
 
     def wait_briefly(self, timeout_s: float | None) -> None:
         """Set `result` if the run soon completes with a small one. Only the first call waits."""
-        store, until = self._store, monotonic_s() + min(_QUICK_S, _QUICK_S if timeout_s is None else timeout_s)
+        store = cast("PostgresStore", self._store)
+        until = monotonic_s() + min(_QUICK_S, _QUICK_S if timeout_s is None else timeout_s)
         changed, self._changed = self._changed, None
         if changed is None:
             return
@@ -94,10 +99,15 @@ class _Start(Operation):
 
 
 class Direct:
-    """Serves one thread at a time. Others share a commit of the writer meanwhile."""
+    """Serves one thread at a time. Others share a commit of the writer meanwhile.
 
-    def __init__(self, engine: EmbeddedEngine, store: Store) -> None:
-        self._engine, self._store = engine, store
+    Attributes:
+        thread: the identity of the thread that commits for its callers, if another one has.
+    """
+
+    def __init__(self, engine: EmbeddedEngine) -> None:
+        self._engine, self._store = engine, engine.store
+        self.thread: int | None = None
         self._commands = StartCommands(engine.writer, engine.clock, Ids())
         self._lock = threading.Lock()
 
@@ -113,8 +123,40 @@ class Direct:
         with self._lock:
             start = self._commands.build(workflow, data, options, None, engine.person)
             operation = _Start(self._store, workflow, start)
-            self._store.commit_alone(operation)
+            if not self._commit(operation):
+                return None
         if operation.error is not None:
             raise operation.error
         started: Started = operation.result
         return started
+
+    def _commit(self, operation: Operation) -> bool:
+        """Give the operation its outcome. Return False if it was not tried."""
+        self._store.commit_alone(operation)
+        return True
+
+
+class SqliteDirect(Direct):
+    """Commits on the writer's thread, where no signal handler can interrupt the holder of the file's write lock.
+
+    Args:
+        is_current: returns False once the file was deleted or replaced. The way through the loop then connects again.
+    """
+
+    def __init__(self, engine: EmbeddedEngine, is_current: Callable[[], bool]) -> None:
+        super().__init__(engine)
+        self._is_current = is_current
+        engine.writer.thread.start()
+
+    def start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> Started | None:
+        if workflow._keep_ms is not None:
+            return None  # only a handle that follows its run from the start has the result after the run is deleted
+        return super().start(workflow, data, options)
+
+    def _commit(self, operation: Operation) -> bool:
+        return bool(self._engine.writer.thread.call(partial(self._commit_here, operation)))
+
+    def _commit_here(self, operation: Operation) -> bool:
+        self.thread = threading.get_ident()
+        with no_fork():
+            return self._is_current() and super()._commit(operation)

@@ -94,6 +94,10 @@ class OwnRoute(Route):
             raise BlockingCallError("to wait in a plain callback, which holds the event loop that runs need", advice)
         with leaving_nothing() if is_uwsgi_master() else nullcontext(background()) as own:
             reject_own_loop(own.thread, "the blocking client")
+            if own.is_own_thread():
+                raise BlockingCallError(
+                    "on the thread that commits for the blocking client", "call from another thread"
+                )
             return Call(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
 
 

@@ -44,7 +44,7 @@ from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import CommitBatch, Interest
+from osprotocol._store.interface import CommitBatch, Interest, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
@@ -105,6 +105,7 @@ class Store:
         self._opened = False
         self._has_turn = False
         self._is_lost = False
+        self._undelivered: dict[int, Change] = {}
         self.has_external_commits = True
         self._errors = ErrorLog()
         self.ready = 0
@@ -228,6 +229,14 @@ class Store:
             group.split(self)
         return group
 
+    def commit_alone(self, operation: Operation) -> None:
+        """Commit one operation past the event loop, which gets the changes in order with its next poll or commit."""
+        with self.lock:
+            group = self.commit([operation])
+            if self.interest.is_interested():
+                merge_changes(self._undelivered, group.external_changes)
+                merge_changes(self._undelivered, group.changes)
+
     def _try(self, group: CommitBatch) -> OSProtocolError | None:
         """One transaction with the whole group; gives what kept it from being committed."""
         operations = group.operations
@@ -345,6 +354,14 @@ class Store:
             return False
 
     def _notice(self, connection: apsw.Connection) -> dict[int, Change]:
+        """The changes that the event loop has yet to see."""
+        changes = self._read_external(connection)
+        if self._undelivered:
+            merge_changes(self._undelivered, changes)
+            changes, self._undelivered = self._undelivered, {}
+        return changes
+
+    def _read_external(self, connection: apsw.Connection) -> dict[int, Change]:
         """What other processes committed since we looked last; states that they changed are loaded again."""
         version = connection.execute("PRAGMA data_version").get
         if version == self._data_version:
@@ -422,7 +439,8 @@ class Store:
         if self.locks.is_anyone_writing() or not self.lock.acquire(blocking=False):
             return True
         try:
-            return bool(self._connected().execute("PRAGMA data_version").get != self._data_version)
+            version = self._connected().execute("PRAGMA data_version").get
+            return bool(version != self._data_version or self._undelivered)
         except (apsw.Error, StoreError):
             return True
         finally:

@@ -197,6 +197,9 @@ class Store(Protocol):
     def commit(self, operations: list[Operation]) -> CommitBatch:
         """Run all operations in one transaction. Rejected operations get their `error`."""
 
+    def commit_alone(self, operation: Operation) -> None:
+        """Commit one operation on the calling thread, which does not hold `lock`, and not through the `Writer`."""
+
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
         """Return the key and id of the run that a start joins, as the caller's connection sees the queue."""
 

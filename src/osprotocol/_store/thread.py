@@ -57,6 +57,30 @@ class DatabaseThread:
         self._unfinished.append(None)
         self._jobs.put(work)
 
+    def call(self, job: Callable[[], T]) -> T | None:
+        """Wait for a job without the loop, from any other thread, after `start`. None if the threads have ended.
+
+        A signal handler may raise at any point of this. The job then runs whole or not at all.
+        """
+        ticket = threading.Lock()  # taken by the thread to begin, or by the caller to withdraw
+        outcomes: queue.SimpleQueue[tuple[T | None, BaseException | None]] = queue.SimpleQueue()
+
+        def work() -> None:
+            if ticket.acquire(blocking=False):
+                try:
+                    outcomes.put((job(), None))
+                except BaseException as error:  # noqa: BLE001 - it is raised in the caller
+                    outcomes.put((None, error))
+
+        self._jobs.put(work)
+        may_be_too_late = not self._stop.alive  # checked afterward, since `close` may come at any time
+        if may_be_too_late and ticket.acquire(blocking=False):
+            return None
+        result, error = outcomes.get()
+        if error is not None:
+            raise error
+        return result
+
     async def close(self) -> None:
         """Finish the queued jobs, and end the threads."""
         if self._stop.detach() is not None:  # calling it would do nothing while the process exits
