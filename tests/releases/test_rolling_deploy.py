@@ -421,3 +421,15 @@ async def test_it_shows_a_run_that_is_rolling_back(old):
     run = await parked(old, flows.order, broken=["refund"])
     for command in ("show", "events"):
         assert "refund" in databases.osp(checked_out("a2245f52"), command, run.id, "--db", old.url)
+
+
+@SINCE_FORMATS
+@pytest.mark.parametrize("has_failed", [False, True])
+async def test_an_old_worker_matches_the_step_of_a_task_with_a_long_input(old, has_failed):
+    rows = [{"id": number} for number in range(500)]
+    ended = await parked(old, flows.importing, rows, broken=["step"] * has_failed)
+    async with only_old(old) as client:
+        run = await client.get(ended.id)
+        successor = await (run.retry() if has_failed else run.fork("rolling.importing"))
+        was_executed_again = await successor.result != __version__
+        assert was_executed_again == has_failed

@@ -282,6 +282,18 @@ def test_depth_is_that_of_the_deepest_part(more: int) -> None:
     assert is_too_deep(json.dumps(value).encode()) == bool(more)
 
 
+def test_the_classes_in_plain_data_include_those_of_keys_and_their_parts() -> None:
+    assert classes_in([{"a": [{1: None}]}]) == {list, dict, str, int, type(None)}
+    assert classes_in([{(1.5,): []}]) == {list, dict, tuple, float}
+
+
+@pytest.mark.parametrize("times", [1, 5_000])
+def test_the_classes_in_a_list_that_contains_itself_are_found(times: int) -> None:
+    value: list[Any] = [1]
+    value += [value] * times
+    assert classes_in(value) == {list, int}
+
+
 def calls_of(work: Callable[[], Any]) -> int:
     count = 0
 

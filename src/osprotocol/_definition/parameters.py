@@ -14,13 +14,14 @@ from typing_extensions import TypedDict
 
 from osprotocol._values.annex import Annexed, annex_of, has_annex, notes_in, without_annex
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.inspection.kinds import kind_of
+from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.json import digest, encode
 from osprotocol._values.problems import unknown_fields
 from osprotocol._values.schemas.durations import with_iso_durations
 from osprotocol._values.schemas.reader import branches, child_branches, properties_of
 from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol._values.serialization.codec import EXACT, Codec, Report
+from osprotocol._values.serialization.core_schemas import is_plain_json
 from osprotocol._values.serialization.ignored_fields import ignored_fields
 from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.provenance import comparable, provenance_of
@@ -99,6 +100,14 @@ class Parameters:
         """Whether any parameter's type contains a type with fields, which may ignore unknown ones."""
         found = re.findall(r"'type': '(?:model|dataclass|typed-dict)'", repr(self._codec.prepare().schema))
         return len(found) > 1  # the first match is the object of parameters itself
+
+    @cached_property
+    def are_plain_json(self) -> bool:
+        """Whether an input without an annex loads as new objects of JSON's own classes, and runs no user code."""
+        if not SCALARS.issuperset(map(type, self._defaults.values())):
+            return False
+        schema = self._codec.prepare().schema
+        return "fields" in schema and all(is_plain_json(field["schema"]) for field in schema["fields"].values())
 
     def ignored_fields(self, data: str | bytes, arguments: Arguments) -> dict[str, Any]:
         """Return, by path, the values of a stored input that are missing from the `arguments` loaded from it."""

@@ -95,3 +95,11 @@ class Withdraw:
 @workflow(name="rolling.booking")
 async def booking(ctx: Context, command: Deposit | Withdraw) -> str:
     return type(command).__name__
+
+
+if hasattr(osprotocol, "task"):
+
+    @osprotocol.task(name="rolling.importing")
+    async def importing(rows: list[dict]) -> str:
+        rows.clear()
+        return await release()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextvars
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import chain
 from typing import Any, Protocol, TypeAlias
@@ -38,6 +38,7 @@ __all__ = [
     "BLURRED",
     "TOPIC",
     "Arguments",
+    "CallArguments",
     "Caller",
     "DescribedStep",
     "Identity",
@@ -79,6 +80,7 @@ class Caller:
         draws: None until the code draws a value.
         has_read_new_id: the run is a retry or fork, and its code has read `ctx.id`.
         inherited_closure: a step, such as a lambda or a method, whose outcome the pass has from another run.
+        reload_input: returns the arguments of a task anew, if they are long and plain JSON.
     """
 
     workflow: Workflow[..., Any]
@@ -91,6 +93,7 @@ class Caller:
     draws: Draws | None = None
     has_read_new_id: bool = False
     inherited_closure: str | None = None
+    reload_input: Callable[[], CallArguments] | None = None
     _scope: Scope | None = None
     _names: dict[str, set[str]] | None = None
 
@@ -145,6 +148,10 @@ class Caller:
     def note_new_id(self) -> None:
         """Set `has_read_new_id`."""
         self.has_read_new_id = True
+
+    def note_plain_input(self, reload: Callable[[], CallArguments]) -> None:
+        """Set `reload_input`."""
+        self.reload_input = reload
 
     def note_inherited_closure(self, step: str) -> None:
         """Set `inherited_closure`."""
@@ -274,6 +281,10 @@ class DescribedStep(OperationCall):
         self.names = names_of(arguments, self.definition.parameters, fingerprint)
         if not has_only_scalars and self.copies is None:
             self.copies = copied(arguments.args, arguments.kwargs)
+
+    def name_arguments(self) -> None:
+        """Set `names` for a record that has only the digest of all arguments."""
+        self.names = names_of(self.arguments, self.definition.parameters, Fingerprint(self.arguments.digest))
 
     def respell(self) -> None:
         """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
+from functools import partial
+from typing import Any, Final
 
 from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._runtime.calls.compare import INPUT, Difference
@@ -10,8 +11,12 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.changed_types import check_type
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.signals import Unwind
+from osprotocol._values.annex import has_annex
 from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol.errors import InvalidValueError
+
+_LONG_INPUT: Final = 2_048
+"""The length from which digests of the parts of a task's input, and a copy of it, are a noticeable cost."""
 
 
 def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
@@ -45,6 +50,9 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
         unknown |= parameters.ignored_fields(stored, arguments)
     if unknown:
         _check_unknown_fields(attempt, unknown)
+    is_long_task = len(stored) >= _LONG_INPUT and attempt.claim.workflow._is_task
+    if is_long_task and parameters.are_plain_json and not has_annex(stored):
+        attempt.caller.note_plain_input(partial(parameters.load, stored))
     return arguments
 
 

@@ -6,7 +6,7 @@ import operator
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._runtime.calls.describe import Arguments, DescribedStep, titled
+from osprotocol._runtime.calls.describe import Arguments, CallArguments, DescribedStep, copied, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
@@ -99,6 +99,12 @@ class StepCall(DescribedStep):
             self.bookmarks = None if self.definition.options.retry is None else Bookmarks(identity)
         is_watched = identity.surroundings.watched or identity.surroundings.objects
         return Originals(identity) if is_watched and not self.branch.has_code_beside else None
+
+    def arguments_for_try(self) -> CallArguments:
+        """Return arguments that the function may change, without a retry seeing that."""
+        if self.copies is None:
+            return self.arguments.args, self.arguments.kwargs
+        return self.copies if self.definition.options.retry is None else copied(*self.copies)
 
     def end_execution(self, originals: Originals | None) -> None:
         """After the last try, stop showing its failure on the run, and warn if it has changed those originals."""

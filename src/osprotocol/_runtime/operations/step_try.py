@@ -15,7 +15,6 @@ from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_MS, Timer
 from osprotocol._foundation.tasks import within
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.calls.describe import copied
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.pools.running_steps import RunningStep
@@ -200,9 +199,7 @@ class Try:
         attempt, definition = call.attempt, call.definition
         if not definition.result.is_checked:
             definition.result.check()  # a type that cannot be stored fails before the effect
-        args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
-        if definition.options.retry is not None and call.copies is not None:
-            args, kwargs = copied(args, kwargs)
+        args, kwargs = call.arguments_for_try()
         timeout = definition.options.timeout
         self.step = step = RunningStep(
             attempt.worker.running,

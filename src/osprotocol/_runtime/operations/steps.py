@@ -26,6 +26,7 @@ from osprotocol._runtime.operations.step_retries import tries_again
 from osprotocol._runtime.operations.step_reuse import reuse_earlier_work
 from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
 from osprotocol._runtime.operations.step_try import Ending, Try
+from osprotocol._runtime.operations.task_call import PlainTaskCall
 from osprotocol._runtime.operations.transactional import add_receipt
 from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay.records import CUT_OFF, Recorded
@@ -71,7 +72,10 @@ def _describe(
 ) -> StepCall:
     """Return the call at the next position of a branch. What a `functools.partial` holds are arguments too."""
     if not isinstance(fn, partial):
-        return StepCall(attempt, branch, step_definition(fn), Arguments(args, kwargs))
+        definition = step_definition(fn)
+        if attempt.caller.reload_input is not None and PlainTaskCall.fits(attempt, definition):
+            return PlainTaskCall(attempt, branch, definition, (args, kwargs))
+        return StepCall(attempt, branch, definition, Arguments(args, kwargs))
     inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
     call = StepCall(attempt, branch, step_definition(inner), Arguments(all_args, all_kwargs))
     old = first_release.partial_step(attempt.history, call.position, fn, lambda: Arguments(args, kwargs).old_digests[1])

@@ -171,7 +171,7 @@ class Recorded:
 
     @property
     def has_old_digest(self) -> bool:
-        """For a step or child run, whether a release up to 62416b8 wrote it, which digested only JSON."""
+        """For a step or child run, whether only JSON was digested: up to 62416b8, or a `PlainTaskCall`."""
         return self.fingerprint.identity is None
 
     @property

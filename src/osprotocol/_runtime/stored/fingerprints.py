@@ -68,7 +68,7 @@ class Fingerprint(NamedTuple):
     Attributes:
         arguments: the digest of all arguments; for a request, of what people read.
         parts: a short digest of each part of the arguments, if they have several. Read it with `unpack_parts`.
-        identity: None for a request, and in the records of releases up to 62416b8.
+        identity: None for a request, and in the records of releases up to 62416b8 and of a `PlainTaskCall`.
         rules: the digest of a request's rules. Empty in version 0.1, where `arguments` covers them too.
         start_key: the digest of the idempotency key of a `ctx.start`, empty if it has none; None for other calls.
     """

@@ -70,6 +70,15 @@ class WholeContent(Content):
         return super()._items(items, keys, path)
 
 
+class PlainContent(WholeContent):
+    """For values that were just parsed from JSON, and so are their own content. It does not collect their `keys`."""
+
+    __slots__ = ()
+
+    def read(self, value: Any, path: Path = None) -> Any:
+        return value
+
+
 class _Columns:
     """Reads columns. A path is its `repr` here, and `above` has the addresses of the values' holders, by level."""
 

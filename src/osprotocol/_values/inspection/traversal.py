@@ -10,13 +10,15 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from osprotocol._foundation import limits
-from osprotocol._values.inspection.columns import DICT_OF, MANY, IrregularError, address, exhaust, fields_in
+from osprotocol._values.inspection.columns import DICT_OF, MANY, IrregularError, address, exhaust, fields_in, flat
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of_class
 
 PLAIN: Final = SCALARS | {list, dict}
 """The classes of JSON's own values."""
 _HOLDERS: Final = ("sequence", "set", "mapping", "record")
 _LEVELS: Final = 4 * limits.JSON_DEPTH
+_PLAIN_LEVELS: Final = 12
+_PLAIN_PARTS: Final = 50_000
 _NOT_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
 _AS_LISTS: Final = bytes.maketrans(b"{}", b"[]")
 
@@ -62,14 +64,33 @@ def _parts(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
 def classes_in(value: Any) -> set[type]:
     """The classes of a value and of everything in it."""
     cls = type(value)
-    if cls is list or cls is dict:  # most values are flat
-        found = set(map(type, value if cls is list else chain(value, value.values())))
-        if found <= SCALARS:
+    if cls is list or cls is dict:
+        parts = value if cls is list else [*value, *value.values()]
+        if (found := _plain_classes_in(parts)) is not None:
             return found | {cls}
     found = set()
     for _, classes in levels_of(value):
         found |= classes
     return found
+
+
+def _plain_classes_in(level: list[Any]) -> set[type] | None:
+    """The classes in JSON's own values; None if there are others. Limits take the place of a check for cycles."""
+    found = set[type]()
+    for _ in range(_PLAIN_LEVELS):
+        classes = set(map(type, level))
+        found |= classes
+        if not found <= PLAIN:
+            return None
+        if classes <= SCALARS:
+            return found
+        lists = [part for part in level if type(part) is list] if list in classes else []
+        dicts = [part for part in level if type(part) is dict] if dict in classes else []
+        if sum(map(len, lists + dicts)) > _PLAIN_PARTS:
+            return None
+        found.update(map(type, flat(dicts)))
+        level = flat(chain(lists, map(dict.values, dicts)))
+    return None
 
 
 def is_too_deep(data: bytes) -> bool:

@@ -82,6 +82,23 @@ def is_node(part: Any) -> bool:
     return isinstance(part, dict) and isinstance(part.get("type", part.get("name")), str)
 
 
+def is_plain_json(node: Node) -> bool:
+    """Whether a schema reads JSON only as scalars, lists, and dicts with text keys."""
+    anything = {"type": "any"}
+    match node["type"]:
+        case "list":
+            return is_plain_json(node.get("items_schema", anything))
+        case "dict":
+            has_text_keys = node.get("keys_schema", anything)["type"] in ("any", "str")
+            return has_text_keys and is_plain_json(node.get("values_schema", anything))
+        case "nullable":
+            return is_plain_json(node["schema"])
+        case "union":
+            return all(is_node(choice) and is_plain_json(choice) for choice in node["choices"])
+        case kind:
+            return kind in ("any", "none", "bool", "int", "float", "str")
+
+
 def nodes_in(part: Any) -> Iterator[Node]:
     """A node, or those in a collection."""
     if is_node(part):
