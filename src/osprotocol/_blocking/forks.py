@@ -31,6 +31,7 @@ def held_lock() -> Any:
     return lock
 
 
+_real_thread = unpatched("get_ident")
 _entrance = unpatched("RLock")()
 _thread_by_block: dict[object, int] = {}
 
@@ -38,7 +39,7 @@ _thread_by_block: dict[object, int] = {}
 @contextmanager
 def no_fork() -> Iterator[None]:
     """Let no other thread fork during the block. Any number of threads may be in such a block."""
-    thread = unpatched("get_ident")()
+    thread = _real_thread()
     block = object()
     try:  # from here, because a signal handler may raise at any point
         if thread in _thread_by_block.copy().values():  # a fork that holds the entrance is waiting for this thread
@@ -53,7 +54,7 @@ def no_fork() -> Iterator[None]:
 
 def _before_fork() -> None:
     _entrance.acquire()
-    own, never = {unpatched("get_ident")()}, held_lock()
+    own, never = {_real_thread()}, held_lock()
     for _ in range(_LOOKS):
         if own.issuperset(_thread_by_block.copy().values()):
             return
@@ -63,7 +64,7 @@ def _before_fork() -> None:
 def _after_fork_in_child() -> None:
     _entrance._at_fork_reinit()
     for block, thread in _thread_by_block.copy().items():
-        if thread != unpatched("get_ident")():
+        if thread != _real_thread():
             del _thread_by_block[block]
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import functools
 import logging
 import os
 import struct
@@ -211,18 +212,20 @@ def _touch(path: str) -> None:
         os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
 
 
-def _order(kind: int, start: int, length: int) -> tuple[int, int, int, int, int]:
-    return (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
+@functools.lru_cache
+def _packed(kind: int, start: int, length: int) -> bytes:
+    fields = (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
+    return _FLOCK.pack(*fields)
 
 
 def _is_taken(descriptor: int, byte: int) -> bool:
-    answer = _FLOCK.unpack(fcntl.fcntl(descriptor, _GET, _FLOCK.pack(*_order(fcntl.F_WRLCK, byte, 1))))
+    answer = _FLOCK.unpack(fcntl.fcntl(descriptor, _GET, _packed(fcntl.F_WRLCK, byte, 1)))
     return bool(answer[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
 
 
 def _lock(descriptor: int, kind: int, start: int, length: int) -> bool:
     try:
-        fcntl.fcntl(descriptor, _SET, _FLOCK.pack(*_order(kind, start, length)))
+        fcntl.fcntl(descriptor, _SET, _packed(kind, start, length))
     except OSError as error:
         if error.errno in (errno.EAGAIN, errno.EACCES):
             return False

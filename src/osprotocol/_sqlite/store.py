@@ -122,6 +122,7 @@ class Store:
         with translated(path), closed_on_error(connection):
             version_of(connection)  # the first read creates the shared memory file, which `hold` locks
             self.locks = hold(path)
+            self._folder_path = os.path.dirname(self.locks.path)
             try:
                 upgrade(connection, path, self.locks)
                 warn_of_restate_copy(connection, path)
@@ -192,7 +193,7 @@ class Store:
 
     def _look_at_folder(self) -> tuple[int, int, int] | None:
         try:
-            found = os.stat(os.path.dirname(self.locks.path))
+            found = os.stat(self._folder_path)
         except OSError:
             return None
         return found.st_dev, found.st_ino, found.st_mtime_ns

@@ -22,18 +22,20 @@ _BY_POSITION = Passing()
 _BY_KEYWORD = Passing(is_keyword=True)
 
 
-def names_of(arguments: Arguments, parameters: ParameterNames, fingerprint: Fingerprint) -> dict[str, Passing] | None:
-    """Return the names for the records of a step's call; None if it has no arguments."""
+def names_of(arguments: Arguments, parameters: ParameterNames, parts: str) -> dict[str, Passing] | None:
+    """Return the names for the records of a step's call, whose fingerprint has `parts`; None if it has no arguments."""
     args, kwargs = arguments.args, arguments.kwargs
     if not (args or kwargs):
         return None
+    is_single = len(args) == 1 and not kwargs  # so the digest of all arguments is its own
+    if is_single and parameters.positional:
+        return {parameters.positional[0]: _BY_POSITION}
     names = dict.fromkeys(parameters.positional[: len(args)], _BY_POSITION)
     has_name_for_each = len(names) == len(args)
     if kwargs:
         has_name_for_each &= tuple(parameters.bind(args, kwargs)) == (*names, *kwargs)
         names |= dict.fromkeys(kwargs, _BY_KEYWORD)
-    is_single = len(args) == 1 and not kwargs  # so the digest of all arguments is its own
-    if has_name_for_each and (is_single or fingerprint.parts):
+    if has_name_for_each and parts:
         return names
     return names_with(digests_of(parameters.bind(*arguments.data)))
 

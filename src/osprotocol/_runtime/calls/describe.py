@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextvars
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
@@ -23,9 +24,8 @@ from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded, describe
 from osprotocol._runtime.stored.fingerprints import (
     Fingerprint,
-    IdentityDigests,
     Passing,
-    format_fingerprint,
+    format_origin,
     parse_fingerprint,
 )
 from osprotocol._values.identity.copies import Copier
@@ -62,6 +62,11 @@ __all__ = [
 ]  # fmt: skip
 
 CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+
+
+@lru_cache(maxsize=256)
+def _is_foreign(variable: contextvars.ContextVar[Any]) -> bool:
+    return not variable.name.startswith("osprotocol_")
 
 
 class Commits(Protocol):
@@ -129,9 +134,12 @@ class Caller:
 
     def own_variables(self) -> list[tuple[str, Any]]:
         """Return the context variables that the code has set. Those of a framework in `ctx.host` are ignored."""
-        found, initial = [], self.variables
-        for variable, value in contextvars.copy_context().items() if self.hosting.get() is None else ():
-            if variable.name[:11] != "osprotocol_" and initial.get(variable, initial) is not value:
+        found: list[tuple[str, Any]] = []
+        if self.hosting.get() is not None:
+            return found
+        initial = self.variables
+        for variable in filter(_is_foreign, contextvars.copy_context()):
+            if (value := variable.get()) is not initial.get(variable, initial):
                 found.append((variable.name, value))
         return found
 
@@ -274,17 +282,18 @@ class DescribedStep(OperationCall):
         has_only_scalars = arguments.content is None
         if has_only_scalars and origin and not self.caller.own_variables():
             # It has no surroundings, so this is what `Identity` would find at several times the cost.
-            fingerprint = Fingerprint(arguments.digest, arguments.parts(), IdentityDigests(*origin))
+            parts = arguments.parts()
+            self.digest = arguments.digest + parts + format_origin(origin)
         else:
-            fingerprint = self.identify().fingerprint
-        self.digest = format_fingerprint(fingerprint)
-        self.names = names_of(arguments, self.definition.parameters, fingerprint)
+            identity = self.identify()
+            parts, self.digest = identity.fingerprint.parts, identity.digest
+        self.names = names_of(arguments, self.definition.parameters, parts)
         if not has_only_scalars and self.copies is None:
             self.copies = copied(arguments.args, arguments.kwargs)
 
     def name_arguments(self) -> None:
         """Set `names` for a record that has only the digest of all arguments."""
-        self.names = names_of(self.arguments, self.definition.parameters, Fingerprint(self.arguments.digest))
+        self.names = names_of(self.arguments, self.definition.parameters, parts="")
 
     def respell(self) -> None:
         """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""

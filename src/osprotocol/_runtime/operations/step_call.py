@@ -11,7 +11,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
+from osprotocol._runtime.stored.fingerprints import CallDetails, with_details, with_names
 from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
@@ -42,9 +42,12 @@ class StepCall(DescribedStep):
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         """Return one of its records."""
-        twins = tuple(map(operator.call, self.branch.twins))
         lost_race = self.branch.group is not None and self.branch.is_beaten
-        digest = with_details(self.digest, CallDetails(self.names, twins, lost_race, self.caller.draws_checksum))
+        if self.branch.twins or lost_race or self.caller.draws is not None:
+            twins = tuple(map(operator.call, self.branch.twins))
+            digest = with_details(self.digest, CallDetails(self.names, twins, lost_race, self.caller.draws_checksum))
+        else:
+            digest = with_names(self.digest, self.names)
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def result_entry(self, data: bytes, started_at: int | None = None) -> c.Entry:

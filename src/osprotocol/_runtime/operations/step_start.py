@@ -38,6 +38,8 @@ def withdraw_start(call: StepCall) -> None:
 def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     """Return whether a try needs no `wait_to_begin`. If so, it has its slot."""
     attempt, state = call.attempt, call.attempt.claim.state
+    if attempt.out.durable < attempt.out.seen:
+        return False  # as for most steps: the one before is not committed yet
     if call.definition.options.at_most_once or state.expires_at or is_limited(state.policy):
         return False
     if not attempt.may_begin(call.branch):

@@ -142,6 +142,12 @@ def format_fingerprint(fingerprint: Fingerprint) -> str:
 
 
 @lru_cache(_CACHED)
+def format_origin(origin: tuple[str, str]) -> str:
+    """Return what follows the arguments and parts of a step whose identity is only its function's name and package."""
+    return format_fingerprint(Fingerprint(identity=IdentityDigests(*origin)))
+
+
+@lru_cache(_CACHED)
 def _format_identity(identity: IdentityDigests) -> str:
     *digests, flags, private = identity
     letters = "".join(compress(_FLAG_LETTERS, flags))
@@ -155,9 +161,7 @@ def pack_parts(parts: Iterable[tuple[str, str]]) -> str:
 
 def with_details(digest: str | None, details: CallDetails) -> str:
     """Return the text that a record stores, given that of its fingerprint."""
-    text = digest or ""
-    if details.names is not None:
-        text += "@(" + " ".join(map(_format_name, details.names.items()))
+    text = with_names(digest, details.names)
     for twin in details.twins:
         text += format_twin(twin)
     if details.lost_race:
@@ -167,6 +171,14 @@ def with_details(digest: str | None, details: CallDetails) -> str:
     return text
 
 
+def with_names(digest: str | None, names: Mapping[str, Passing] | None) -> str:
+    """As `with_details`, for a call that has no others."""
+    if names is None:
+        return digest or ""
+    return f"{digest or ''}@({' '.join(map(_format_name, names.items()))}"
+
+
+@lru_cache(_CACHED)
 def _format_name(argument: tuple[str, Passing]) -> str:
     name, passing = argument
     if passing.digest:

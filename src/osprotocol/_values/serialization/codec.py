@@ -278,11 +278,14 @@ class Codec(Generic[T]):
     def _dump_exact(self, value: Any) -> tuple[bytes, T]:
         """As `dump`, for a value that always comes back the same, and so needs no check."""
         try:
-            back = value if self.annotation is Any else self.validate(value)
+            back: Any = value if self.annotation is Any else self.validate(value)
         except InvalidValueError:
             if (plain := with_plain_text(value, self.what)) is value:
                 raise
             back = self.validate(plain)
+        is_short = back is None or (type(back) is int and back.bit_length() <= 64)
+        if is_short:
+            return to_json(back), back  # it cannot fail or exceed a limit
         data = self.write(back)
         return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
 
