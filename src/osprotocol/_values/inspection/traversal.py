@@ -86,7 +86,7 @@ def _plain_classes_in(level: list[Any]) -> set[type] | None:
             return found
         lists = [part for part in level if type(part) is list] if list in classes else []
         dicts = [part for part in level if type(part) is dict] if dict in classes else []
-        if sum(map(len, lists + dicts)) > _PLAIN_PARTS:
+        if sum(map(len, lists)) + sum(map(len, dicts)) > _PLAIN_PARTS:
             return None
         found.update(map(type, flat(dicts)))
         level = flat(chain(lists, map(dict.values, dicts)))
