@@ -6,6 +6,7 @@ import hmac
 import itertools
 import sys
 import threading
+from collections import Counter
 from functools import partial
 
 import pytest
@@ -244,7 +245,7 @@ class Meter:
     """Counts the lines of our code that any thread executes, except in and below `OF_THE_WORKER`."""
 
     def __init__(self):
-        self.lines = 0
+        self.lines = []
 
     def trace(self, frame, event, argument):
         file = frame.f_code.co_filename
@@ -256,19 +257,25 @@ class Meter:
         return self._skip
 
     def _count(self, frame, event, argument):
-        self.lines += event == "line"
+        if event == "line":
+            self.lines.append((frame.f_code.co_filename, frame.f_lineno))
         return self._count
 
     async def lines_of(self, app, name):
+        """How often each line runs at least: the first round fills caches, and background work may fall into any."""
+        first, second, third = [await self._round(app, name) for _ in range(3)]
+        return first & second & third
+
+    async def _round(self, app, name):
         state, operation = OPERATIONS[name]
         await app.arrange(state)
-        before = self.lines
+        self.lines.clear()
         sys.settrace(self.trace)
         try:
             await operation(app)
         finally:
             sys.settrace(None)
-        return self.lines - before
+        return Counter(self.lines.copy())
 
 
 async def measure(meter, scope, with_a_run):
@@ -283,8 +290,7 @@ async def measure(meter, scope, with_a_run):
         app = Application(made, await made.browser("ann"))
         names = [name for name in OPERATIONS if scope is None or name not in FOR_UNLIMITED_USERS]
         try:
-            # The first round fills caches, and background work may fall into any.
-            return {name: min([await meter.lines_of(app, name) for _ in range(3)]) for name in names}
+            return {name: await meter.lines_of(app, name) for name in names}
         finally:
             await made.app.state.mcp.close()
 
@@ -307,8 +313,9 @@ async def test_other_workflows_add_no_work(meter, scope):
     small = await measure(meter, scope, [workflow(name="large.other-0")(other)] * OTHERS)
     large = await measure(meter, scope, [workflow(name=f"large.other-{number}")(other) for number in range(OTHERS)])
     assert all(small.values())
-    # A loop over the workflows takes at least one line for each.
-    assert {name: (small[name], large[name]) for name in small if large[name] - small[name] > OTHERS * 2 / 3} == {}
+    # A loop over the workflows repeats some line for each. Totals would also vary with the number of polls.
+    growth = {(name, line): more for name in small for line, more in (large[name] - small[name]).items()}
+    assert {where: more for where, more in growth.items() if more > OTHERS * 2 / 3} == {}
 
 
 async def test_every_route_and_tool_is_measured_or_concerns_no_single_workflow():
