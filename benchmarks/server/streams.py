@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from multiprocessing.connection import Connection
 from typing import Self
 
-_ID = re.compile(rb"(?:^|\n)id: (\d+)\n")
+_ID = re.compile(rb"\nid: (\d+)\n")  # A literal prefix keeps the search fast.
 
 
 @dataclass
@@ -35,7 +35,7 @@ class Stream:
         whole, self.rest = data[: end + 2], data[end + 2 :]
         if b"event: reset" in whole:
             self.resets += 1
-        numbers = _ID.findall(whole)
+        numbers = _ID.findall(b"\n" + whole)
         if not numbers:
             return
         first, last = int(numbers[0]), int(numbers[-1])
