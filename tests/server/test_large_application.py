@@ -26,10 +26,8 @@ pytestmark = pytest.mark.counts
 
 OTHERS = 300
 OURS = osprotocol.__file__.removesuffix("__init__.py")
-OF_THE_WORKER = tuple(
-    f"{OURS}_engine/worker/{name}.py" for name in ("ready_runs", "capacity", "membership", "watchdog")
-)
-"""A worker's search for ready runs, its registration and its periodic checks concern all of its workflows."""
+OF_THE_WORKER = tuple(f"{OURS}_engine/worker/{name}.py" for name in ("membership", "watchdog"))
+"""A worker's registration and its periodic checks concern all of its workflows."""
 API, RUN, REQUEST = "/api/v1", "/api/v1/runs/{run_id}", "/api/v1/requests/{request_id}"
 START = {"workflow": "large.order", "input": {"state": "ended"}}
 PDF = b"%PDF-1.7"

@@ -15,7 +15,7 @@ from osprotocol._engine.worker.capacity import Capacity, Room, SharedRoom
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.queue_rotation import QueueRotation
-from osprotocol._engine.worker.ready_runs import Lanes, Ready, Search
+from osprotocol._engine.worker.ready_runs import Lanes, Ready, Search, held_workflows
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._engine.workflow_cache import WorkflowCache
 from osprotocol._lifecycle import commands as c
@@ -136,6 +136,7 @@ class Claimer:
         self._without_room: Collection[SharedRoom] = ()
         self._portion = self._most_at_once
         self._lanes = WorkflowCache(lambda workflows: Lanes.of_queues(workflows, host.queues))
+        self._held = WorkflowCache(lambda workflows: held_workflows(workflows, self.pauses))
         self._predicted: RunState | None = None
         self._announcements_since_claim = 0
 
@@ -508,7 +509,7 @@ class Claimer:
         for group in self._without_room:
             lanes = lanes.without_workflows(group.workflows)
         if self.pauses:
-            lanes = lanes.only_unpaused(transaction, self.pauses)
+            lanes = lanes.only_unpaused(transaction, self.pauses, self._held.get(self.pauses.text))
         skipped = [*self._host.left.copy(), *self.unusable]
         search = Search(lanes, self.selected, deaths, skipped, most)
         if self.rotation is None:

@@ -11,7 +11,11 @@ from osprotocol._engine.workflow_cache import Workflows
 from osprotocol._store.pauses import Pauses
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
-from osprotocol.workflow import known_workflows
+
+
+def held_workflows(known: Workflows, pauses: Pauses) -> frozenset[str]:
+    """Return the workflows that are paused, or whose declared queue is."""
+    return frozenset(name for name, workflow in known.items() if pauses.holding(name, workflow.queue))
 
 
 class Lanes(NamedTuple):
@@ -45,7 +49,7 @@ class Lanes(NamedTuple):
 
     def only_free(self, costs: Mapping[str, int]) -> Lanes:
         """Return the lanes that cost no credit, because no other worker serves them."""
-        workflows = [name for name in self.workflows if name not in costs]
+        workflows = list(filterfalse(costs.__contains__, self.workflows))
         queues = self.queues and [queue for queue in self.queues if queue not in costs]
         return self._replace(workflows=workflows, queues=queues)
 
@@ -63,16 +67,14 @@ class Lanes(NamedTuple):
             workflows_in_queues=list(filterfalse(names.__contains__, self.workflows_in_queues)),
         )
 
-    def only_unpaused(self, transaction: Transaction, pauses: Pauses) -> Lanes:
-        """Return the lanes of which neither the workflow nor the queue is paused."""
+    def only_unpaused(self, transaction: Transaction, pauses: Pauses, held: frozenset[str]) -> Lanes:
+        """Return the lanes of which neither the workflow nor the queue is paused. `held` are `held_workflows`."""
         queues = self.queues
         if queues is None:  # the worker of a test has all queues
             queues = [queue for _, queue, _ in transaction.rows("count_by_chosen_queue")]
-        paused = {name for name, workflow in known_workflows().copy().items() if pauses.holding(name, workflow.queue)}
-        return self._replace(
-            workflows=[name for name in self.workflows if name not in paused],
-            queues=pauses.others("queue", queues),
-            workflows_in_queues=pauses.others("workflow", self.workflows_in_queues),
+        paused = frozenset(name for kind, name in pauses if kind == "workflow")
+        return self.without_workflows(paused)._replace(
+            workflows=list(filterfalse(held.__contains__, self.workflows)), queues=pauses.others("queue", queues)
         )
 
     def affordable_runs(self, slots: int, credit: float, costs: Mapping[str, int]) -> int:
