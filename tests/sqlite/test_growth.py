@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import apsw
 import pytest
@@ -19,6 +20,7 @@ from osprotocol._engine.views.lists import RequestPage, last_prunable_key, pruna
 from osprotocol._sqlite import space
 from osprotocol._sqlite.database import open_connection
 from osprotocol.engine import Filter, RequestFilter
+from osprotocol.workflow import known_workflows
 from tests.store.answered import check_answered_runs_go_before_newer_ones
 from tests.store.growth import ask, bulky, check_inboxes_have_what_the_judge_allows, growing, opened, teams
 from tests.store.stores import sqlite_of
@@ -80,6 +82,15 @@ async def test_the_next_schedule_is_found_without_reading_the_others(tmp_path: P
             await client.schedule(f"s{number}", timedelta(days=1), growing.create_run(number))
 
     assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.here.rows, 0)) < 1.1
+
+
+async def test_workflows_without_a_schedule_are_not_looked_up(tmp_path: Path) -> None:
+    async def fill(client: Client, rows: int) -> None:
+        await client.schedule("daily", timedelta(days=1), growing.create_run(0))
+        known_workflows().update({f"unscheduled-{number}": growing for number in range(rows)})
+
+    with mock.patch.dict(known_workflows()):
+        assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.here.rows, 0)) == 1
 
 
 def limited(**options: Any) -> Fill:

@@ -96,6 +96,7 @@ ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
 SMALL = {"CONSTANT", "a", "above", "f", "family", "held", "json_each", "newest", "quoted"}
 SMALL |= {"heads", "queues", "turns", "oldest", "chosen"}  # what a claim has found so far
 SMALL |= {"awaited", "names"}  # the keys of one run; at most 100 names
+SMALL |= {"scheduled", "known"}  # the workflows that have a schedule
 
 
 def schema_of(connection: apsw.Connection) -> list[Any]:

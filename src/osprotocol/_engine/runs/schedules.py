@@ -5,12 +5,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
-from functools import lru_cache
 from itertools import islice
 
 from osprotocol._engine.runs import deleted_ticks
 from osprotocol._engine.runs.admission import rows_in
 from osprotocol._engine.runs.start import StartCommands
+from osprotocol._engine.workflow_cache import WorkflowCache, Workflows
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime, to_iso, to_ms
 from osprotocol._lifecycle import commands as c
@@ -29,7 +29,7 @@ from osprotocol._values.json import encode
 from osprotocol.engine import Acting, NewSchedule
 from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
 from osprotocol.protocol.run import RunOptions
-from osprotocol.workflow import find_workflow, known_workflows
+from osprotocol.workflow import find_workflow
 
 _log = logging.getLogger("osprotocol")
 
@@ -66,12 +66,12 @@ def next_due(rows: Rows, now: int) -> int | None:
 
 def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
     """Return the due schedules with their times, and the next due time, for the workflows that this process knows."""
-    found = rows("coming_schedules", (_stored_names(tuple(known_workflows())), now))
+    found = rows("coming_schedules", (_stored_names.get(), now))
     return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
 
 
-@lru_cache(maxsize=1)
-def _stored_names(workflows: tuple[str, ...]) -> str:
+@WorkflowCache
+def _stored_names(workflows: Workflows) -> str:
     """Return, as JSON, every spelling that these workflows can have in a schedule."""
     return encode([name + NEWER * count for name in workflows for count in range(NEWEST_FORMAT)])
 

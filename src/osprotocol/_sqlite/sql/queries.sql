@@ -200,10 +200,18 @@ FROM requests WHERE key IN (
 ) ORDER BY key;
 
 -- Of the workflows in a JSON list: the schedules that are due, and without a name when the next one is.
+-- `scheduled` hops through the index, so workflows without a schedule cost no lookup. Names have no quotes or
+-- commas, so the list can be searched as text.
 -- name: coming_schedules
-SELECT next_at, name FROM schedules WHERE workflow IN (SELECT value FROM json_each(?1)) AND next_at <= ?2
-UNION ALL SELECT min((SELECT min(next_at) FROM schedules WHERE workflow = value AND next_at > ?2)), NULL
-FROM json_each(?1);
+WITH RECURSIVE scheduled (value) AS (
+  SELECT (SELECT workflow FROM schedules WHERE next_at IS NOT NULL AND workflow > '' ORDER BY workflow LIMIT 1)
+  UNION ALL SELECT (SELECT workflow FROM schedules WHERE next_at IS NOT NULL AND workflow > value ORDER BY workflow LIMIT 1)
+  FROM scheduled WHERE value IS NOT NULL
+), known AS MATERIALIZED (
+  SELECT value FROM scheduled WHERE value IS NOT NULL AND instr(?1, json_quote(value))
+)
+SELECT next_at, name FROM schedules WHERE workflow IN (SELECT value FROM known) AND next_at <= ?2
+UNION ALL SELECT min((SELECT min(next_at) FROM schedules WHERE workflow = value AND next_at > ?2)), NULL FROM known;
 
 -- name: unfinished_scheduled_runs
 SELECT key, id, seed, labels FROM runs WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%'
