@@ -231,10 +231,10 @@ def test_throughput_is_compared_with_the_best_peer():
 
 
 def test_each_figure_of_a_task_is_held_against_its_own_peer():
-    ours, celery = {"enqueue": 1, "result": 6, "drain": 800}, {"enqueue": 1, "result": 4, "drain": 100}
+    ours, celery = {"enqueue": 1.5, "result": 6, "drain": 800}, {"enqueue": 1, "result": 4, "drain": 100}
     results = results_of({"osprotocol": ours, "Celery on Redis": celery, "PgQueuer": {"enqueue": 0.5, "drain": 1_000}})
     assert list(tasks_part.missed(results)) == [
-        "until its result, ms: as good as Celery on Redis, not 1.50 ×",
+        "enqueue, ms: as good as Celery on Redis, not 1.50 ×",
         "drain a backlog, tasks/s: as good as PgQueuer, not 0.800 ×",
     ]
 

@@ -44,7 +44,7 @@ FIGURES = (
     Figure("memory", "worker RSS, MB", "tasks", False),
 )
 STAGES = (Stage("enqueue", 30, (100,)), Stage("drain"), Stage("singles", 15))
-PEER_TO_MATCH = {"enqueue": CELERY, "result": CELERY, "drain": PGQUEUER}
+PEER_TO_MATCH = {"enqueue": CELERY, "drain": PGQUEUER}
 
 
 def measure(plan: Plan) -> Section:
