@@ -9,7 +9,7 @@ import apsw
 import pytest
 
 import osprotocol
-from osprotocol import blocking, connect, task
+from osprotocol import blocking, connect
 from osprotocol._blocking import background, forks
 from osprotocol._blocking.call import Call
 from osprotocol._store.change_feed import ChangeFeed
@@ -17,11 +17,7 @@ from osprotocol.errors import BlockingCallError, IdempotencyConflictError, Store
 from tests.blocking.flows import doubled
 from tests.blocking.interrupts import lost_interrupts
 from tests.patience import PATIENCE_S
-
-
-@task(name="blocking.fleeting", keep=0)
-def fleeting() -> int:
-    return 1
+from tests.processes.waiting import until
 
 
 @pytest.fixture
@@ -53,7 +49,7 @@ async def finish(run_id):
         await (await worker.get(run_id)).wait()
 
 
-def test_a_start_does_not_use_the_loop(engine, monkeypatch):
+def test_a_start_does_not_wait_for_the_loop(engine, monkeypatch):
     with monkeypatch.context() as patch:
         patch.delattr(Call, "wait")
         run = blocking().start(doubled, 2)
@@ -84,11 +80,18 @@ def test_no_changes_pile_up_while_nothing_watches(engine):
     assert engine.store.poll() == {}
 
 
-def test_a_run_that_deletes_itself_is_followed_from_its_start(engine):
-    run = fleeting.delay()
+def test_an_unused_handle_has_the_result_of_a_run_that_was_deleted_since(engine, monkeypatch):
+    monkeypatch.setattr("osprotocol._blocking.new_handles._DELAY_S", 3_600)
+    run = blocking().start(doubled, 2)
     asyncio.run(finish(run.id))
     blocking().delete(run.id)
-    assert run.result() == 1
+    assert run.result() == 4
+
+
+def test_a_handle_that_is_kept_follows_its_run_without_any_call(engine):
+    run = blocking().start(doubled, 2)
+    asyncio.run(until(lambda: run._held))
+    assert list(engine.router.listeners) == [run._started[1]._state.key]
 
 
 def test_a_start_that_closing_overtakes_connects_again(engine, monkeypatch):

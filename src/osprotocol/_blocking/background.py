@@ -18,6 +18,7 @@ import osprotocol._engine.signals
 import osprotocol._sqlite.locks  # noqa: F401 - see `at_fork` below
 from osprotocol._blocking.call import has_green_threads, is_greenlet
 from osprotocol._blocking.forks import held_lock, unpatched
+from osprotocol._blocking.new_handles import NewHandles
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
@@ -58,17 +59,17 @@ class _Shared:
             self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
         self._file = None if self.path is None else identity_of(self.path)
         if hasattr(self.engine, "store") and not has_green_threads():
-            self.direct = self._new_direct()
+            self.direct = self._new_direct(client)
         return client
 
-    def _new_direct(self) -> Direct | None:
+    def _new_direct(self, client: Client) -> Direct | None:
         from osprotocol._blocking.direct import Direct, SqliteDirect  # a client over HTTP loads no engine
 
         path, file = self.path, self._file
         if path is None:
             return Direct(self.engine)
         try:
-            return SqliteDirect(self.engine, lambda: identity_of(path) == file)
+            return SqliteDirect(self.engine, NewHandles(client), lambda: identity_of(path) == file)
         except RuntimeError:
             return None  # Python 3.12 starts no thread in an `atexit` function, and the loop needs none
 
@@ -189,6 +190,8 @@ class Background:
             self._unclosed.add(shared)
         shared.users += 1
         try:
+            if shared.direct is not None and shared.direct.new_handles is not None:
+                await shared.direct.new_handles.follow()  # this call may delete their runs
             yield shared.opening.result() if shared.opening.done() else await asyncio.shield(shared.opening)
         finally:
             shared.users -= 1

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from osprotocol._blocking.forks import no_fork
+from osprotocol._blocking.new_handles import NewHandles
 from osprotocol._engine.runs.start import StartCommands, accept
 from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._foundation.clock import monotonic_s
@@ -103,11 +104,13 @@ class Direct:
 
     Attributes:
         thread: the identity of the thread that commits for its callers, if another one has.
+        new_handles: takes the handles of its starts, if they must follow their runs before they are used.
     """
 
     def __init__(self, engine: EmbeddedEngine) -> None:
         self._engine, self._store = engine, engine.store
         self.thread: int | None = None
+        self.new_handles: NewHandles | None = None
         self._commands = StartCommands(engine.writer, engine.clock, Ids())
         self._lock = threading.Lock()
 
@@ -143,15 +146,11 @@ class SqliteDirect(Direct):
         is_current: returns False once the file was deleted or replaced. The way through the loop then connects again.
     """
 
-    def __init__(self, engine: EmbeddedEngine, is_current: Callable[[], bool]) -> None:
+    def __init__(self, engine: EmbeddedEngine, new_handles: NewHandles, is_current: Callable[[], bool]) -> None:
         super().__init__(engine)
         self._is_current = is_current
+        self.new_handles = new_handles
         engine.writer.thread.start()
-
-    def start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> Started | None:
-        if workflow._keep_ms is not None:
-            return None  # only a handle that follows its run from the start has the result after the run is deleted
-        return super().start(workflow, data, options)
 
     def _commit(self, operation: Operation) -> bool:
         return bool(self._engine.writer.thread.call(partial(self._commit_here, operation)))

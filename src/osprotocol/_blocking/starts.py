@@ -43,6 +43,8 @@ class Starts:
         if direct is not None and (started := direct.start(run.workflow, run._data, self.options)) is not None:
             handle = BlockingExecution(self.route, started.id, run.workflow)
             handle._started, handle._is_committed = (direct, started), True
+            if direct.new_handles is not None:
+                direct.new_handles.add(handle)
             return [handle]
         return self.route.call(self._store_many if self.is_many else self._store_one)
 
