@@ -1,6 +1,7 @@
 """A process that waits for nothing, or serves another queue, costs the server nothing, and misses nothing."""
 
 import json
+import threading
 from datetime import timedelta
 
 import psycopg
@@ -62,6 +63,25 @@ async def test_a_handle_learns_what_happened_before_its_process_listened(url, mo
             await (await worker.get(run.id)).result
         web._engine.store.follow()
         assert await run.result == 1
+
+
+@pytest.mark.usefixtures("only_when_told")
+async def test_a_run_that_ends_before_its_start_returns_needs_no_periodic_check(url, monkeypatch):
+    async with connect(url), connect(url, worker=False) as web:
+        store, has_heard_end = web._engine.store, threading.Event()
+        store.follow(3_600)
+        await until(lambda: store.external_commits)
+        announce, signal = store._announce, store._signal_threads
+
+        def hear(runs):
+            signal(runs)
+            if runs and all(runs_reader.load(key).is_final for key in runs):
+                has_heard_end.set()
+
+        runs_reader = store.open_reader(lambda: False)
+        monkeypatch.setattr(store, "_signal_threads", hear)
+        monkeypatch.setattr(store, "_announce", lambda *args, **more: has_heard_end.wait() and announce(*args, **more))
+        assert await (await web.start(mail, 1)).result == 1
 
 
 @pytest.mark.usefixtures("quick_to_rest")

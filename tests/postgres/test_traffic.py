@@ -72,9 +72,7 @@ async def traffic(ctx: Context) -> int:
 
 
 async def result_of(client, flow):
-    """Reads the run again: if it ends before its start returns, only the periodic check would notice."""
-    started = await client.start(flow)
-    return await (await client.get(started.id)).result
+    return await (await client.start(flow)).result
 
 
 def define(count):

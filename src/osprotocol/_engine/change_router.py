@@ -87,7 +87,7 @@ class ChangeRouter(Interest):
         if listener is not None:
             self.listeners.add(key, listener)
         if not self._store.is_local and key not in self._store.owned:
-            self.newly_watched.add(key)
+            self._store.watch(key)
         self.feed.ensure()
 
     def subscribe(self, event: asyncio.Event) -> Callable[[], None]:

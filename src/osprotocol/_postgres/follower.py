@@ -25,6 +25,7 @@ from osprotocol._store.reader import Need
 from osprotocol._store.transaction import Change, event_of_row
 
 _MAX_REMEMBERED: Final = 100_000
+_MAX_ANNOUNCED: Final = 10_000
 
 
 class _Work(NamedTuple):
@@ -81,6 +82,7 @@ class Follower(ABC):
         self.watermark = Watermark()
         self.change_queue = ChangeQueue()
         self._seen_event_by_run: dict[int, int] = {}
+        self._announced_event_by_run: dict[int, int] = {}
         self._newest_seen = 0, 0
         self._newest_written = 0, 0, 0
         self._scanned = self.watermark.horizon
@@ -105,6 +107,7 @@ class Follower(ABC):
         if has_deleted:
             self._newest_seen = 0, 0  # that run may be deleted
         self._signal_threads(touched)
+        self._note_announced(touched)  # before asking what is watched, so that `missed_notification` covers the rest
         if not self.interest.is_interested():
             self._scanned = scanned
             self.deletions += has_deleted
@@ -132,6 +135,18 @@ class Follower(ABC):
             self.deletions += has_deleted or len(states) < len(wanted)
         self._scanned = scanned
         self.wake_readers()
+
+    def _note_announced(self, first_by_run: dict[int, int]) -> None:
+        announced = self._announced_event_by_run
+        announced.update(first_by_run)
+        if len(announced) > _MAX_ANNOUNCED:
+            self._announced_event_by_run = dict(list(announced.items())[-_MAX_ANNOUNCED // 2 :])
+
+    def missed_notification(self, key: int) -> NotifyPayload | None:
+        """Return the notification that came before a run was watched, as when it ends before its start returns."""
+        announced = self._announced_event_by_run.get(key, 0)
+        is_behind = self._seen_event_by_run.get(key, announced) < announced
+        return NotifyPayload({key: announced}) if is_behind else None
 
     def _is_waiting_client(self) -> bool:
         return self.owner is None and self.interest.is_waiting()

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import select
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
 
@@ -98,6 +99,7 @@ class NotificationListener:
         self._may_listen = may_listen
         self._lock = threading.Lock()
         self._unsent: NotifyPayload | None = None
+        self._repeated: deque[NotifyPayload] = deque()
         self._connection: Connection | None = None
         self._is_listening = False
         self._closing = False
@@ -131,6 +133,11 @@ class NotificationListener:
                 self._gather_until = now + _GATHER_S
         if must_wake:
             self._wakeup.set()
+
+    def repeat(self, payload: NotifyPayload) -> None:
+        """Handle a payload as if it had just arrived."""
+        self._repeated.append(payload)
+        self._wakeup.set()
 
     def take_unsent(self) -> NotifyPayload | None:
         """Remove and return the queued payload, for a caller that sends a notification now."""
@@ -238,13 +245,15 @@ class NotificationListener:
     def _listen(self, connection: Connection) -> NotifyPayload | None:
         """Return the merged notifications of other processes since the last call."""
         notifications = list(connection.notifications())
-        if not notifications:
+        if not notifications and not self._repeated:
             return None
         own = {connection.backend, *self._own_backends()}
         received = [text for backend, text in notifications if backend not in own]
-        if not received:
+        if not received and not self._repeated:
             return None
         payload = NotifyPayload()
+        while self._repeated:
+            payload.add(self._repeated.popleft())
         for text in received:
             with self._errors.guard("ignoring a notification that is not from osprotocol"):
                 payload.add(parse_payloads([text]))

@@ -414,6 +414,11 @@ class Store(Follower):
     def follow(self, at_least_s: float = 0.0) -> None:
         self._listener.stay_awake(at_least_s)
 
+    def watch(self, key: int) -> None:
+        self.interest.newly_watched.add(key)
+        if (missed := self.missed_notification(key)) is not None:
+            self._listener.repeat(missed)
+
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None while a commit is in progress."""
         self.check_usable()

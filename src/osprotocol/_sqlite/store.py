@@ -425,6 +425,9 @@ class Store:
     def follow(self, at_least_s: float = 0.0) -> None:
         """Do nothing: `poll` reads the file."""
 
+    def watch(self, key: int) -> None:
+        """Do nothing: changes reach the event loop in the order of their commits."""
+
     def poll(self) -> dict[int, Change] | None:
         """What other processes did, if the writer is free to look; None when it is not."""
         if not self.lock.acquire(blocking=False):

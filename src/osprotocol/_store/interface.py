@@ -219,6 +219,9 @@ class Store(Protocol):
     def follow(self, at_least_s: float = 0.0) -> None:
         """Notice the commits of other processes for a while, and then as long as the `interest` waits."""
 
+    def watch(self, key: int) -> None:
+        """Catch up on a run that the `interest` watches from now on."""
+
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None if they cannot be read right now."""
 
