@@ -9,11 +9,12 @@ from unittest import mock
 
 import apsw
 import pytest
-from pydantic import AfterValidator
+from pydantic import AfterValidator, BaseModel
 
 from osprotocol import Context, Retry, step, task, testing, workflow
 from osprotocol._definition.parameters import Parameters
 from osprotocol._runtime.operations.task_call import PlainTaskCall
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol.workflow import known_workflows
 from tests.releases.programs.scenario import until
 
@@ -52,9 +53,10 @@ async def records_both_ways(defined, effects, rows=ROWS):
     return found
 
 
-async def test_the_record_of_a_first_try_has_only_the_digest_of_all_arguments():
+async def test_the_record_of_a_first_try_has_the_usual_digests_of_the_data():
     [(short, _)], [(full, _)] = await records_both_ways(task(consume), [None])
-    assert short.partition("@")[0] == full[:16]
+    short, full = Recorded("step", "consume", short), Recorded("step", "consume", full)
+    assert (short.fingerprint, short.details) == (full.fingerprint._replace(identity=None), full.details)
 
 
 @pytest.mark.parametrize("options", [{}, {"retry": Retry(attempts=2)}, {"at_most_once": True}], ids=str)
@@ -108,7 +110,21 @@ def deploy(code):
         return await code(ctx, rows)
 
 
-@pytest.mark.parametrize("code", [None, lambda ctx, rows: ctx.step(step(consume), rows=rows, note="")])
+class Row(BaseModel):
+    name: str
+    id: float
+    added: int = 0
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        None,
+        lambda ctx, rows: ctx.step(step(consume), rows=rows, note=""),
+        lambda ctx, rows: ctx.step(step(consume), [Row(**row) for row in rows], note=""),
+    ],
+    ids=["same code", "by keyword", "models with other fields"],
+)
 async def test_a_fork_keeps_the_step(code):
     async with testing.connect():
         run = await task(consume).start(ROWS)
@@ -141,7 +157,7 @@ async def test_a_retry_reuses_the_step_of_a_run_that_failed_after_it():
         with mock.patch.object(defined, "function", fail_afterward):
             run = await defined.start(ROWS)
             await run.wait()
-        assert "~" not in records(client)[0][0]
+        assert Recorded("step", "consume", records(client)[0][0]).fingerprint.identity is None
         assert await (await run.retry()).result == len(ROWS)
     assert effect.call_count == 1
 

@@ -291,9 +291,11 @@ class DescribedStep(OperationCall):
         if not has_only_scalars and self.copies is None:
             self.copies = copied(arguments.args, arguments.kwargs)
 
-    def name_arguments(self) -> None:
-        """Set `names` for a record that has only the digest of all arguments."""
-        self.names = names_of(self.arguments, self.definition.parameters, parts="")
+    def describe_data(self) -> None:
+        """As `complete`, but without an identity or copies: the records get only the digests of the arguments' data."""
+        parts = self.arguments.parts()
+        self.digest = self.arguments.digest + parts
+        self.names = names_of(self.arguments, self.definition.parameters, parts)
 
     def respell(self) -> None:
         """Describe the call as an earlier attempt did, if that passed the same arguments in another way."""

@@ -16,7 +16,7 @@ from osprotocol._values.serialization.provenance import provenance_of
 from osprotocol.errors import InvalidValueError
 
 _LONG_INPUT: Final = 2_048
-"""The length from which digests of the parts of a task's input, and a copy of it, are a noticeable cost."""
+"""The length from which inspecting and copying a task's input is a noticeable cost."""
 
 
 def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
@@ -50,9 +50,9 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
         unknown |= parameters.ignored_fields(stored, arguments)
     if unknown:
         _check_unknown_fields(attempt, unknown)
-    is_long_task = len(stored) >= _LONG_INPUT and attempt.claim.workflow._is_task
+    is_long_task = len(stored) >= _LONG_INPUT and attempt.claim.workflow._is_task and state.chapter == 1
     if is_long_task and parameters.are_plain_json and not has_annex(stored):
-        attempt.caller.note_plain_input(partial(parameters.load, stored))
+        attempt.caller.note_plain_input(partial(parameters.load, stored, state.input_digest))
     return arguments
 
 

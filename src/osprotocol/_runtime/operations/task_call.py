@@ -1,4 +1,4 @@
-"""`PlainTaskCall`: the step of a new task with a long input of plain JSON, which is not taken apart a second time."""
+"""`PlainTaskCall`: the step of a new task with a long input of plain JSON, which is not inspected or copied again."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from osprotocol.workflow import StepDefinition
 class PlainTaskCall(StepCall):
     """A call whose first try gets the arguments as they were loaded, because nothing else refers to them.
 
-    If that try simply returns, its record has only the digest of all arguments, by which every release matches it.
+    If that try simply returns, its record has only the digests of their data, by which every release matches it.
     Any other record or try loads the arguments again, and is that of any step.
     """
 
@@ -40,7 +40,7 @@ class PlainTaskCall(StepCall):
         return is_new and bool(definition.origin) and not attempt.caller.own_variables()
 
     def prepare_records(self, begun: Recorded | None) -> None:
-        self.name_arguments()
+        self.describe_data()
 
     def arguments_for_try(self) -> CallArguments:
         if self._has_tried:
