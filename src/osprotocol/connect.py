@@ -218,7 +218,7 @@ def _watch_log(database: Database) -> None:
     if database.path is not None:
         from osprotocol._sqlite.wal import held_log_bytes
 
-        database.held_log_bytes = partial(held_log_bytes, database.path)
+        database.measure_log = partial(held_log_bytes, database.path)
 
 
 def _test_host_for(address: str | None, here: Path, *, is_default: bool) -> _TestHost | None:

@@ -89,6 +89,26 @@ async def test_one_large_commit_is_no_incident():
         assert await kinds(made) == []
 
 
+async def test_a_failed_measurement_is_logged_and_leaves_the_other_incidents(faults):
+    async with held_log() as (made, _):
+        faults.inject(wal, "open_connection", error=OSError)
+        assert await kinds(made) == []
+        assert faults.logged == 1
+
+
+async def test_the_log_is_not_copied_into_a_file_that_has_replaced_the_database():
+    async with held_log() as (made, reader):
+        path = made.services.database.path
+        reader.execute("COMMIT")
+        content = path.read_bytes()
+        original = path.rename(path.with_name("original"))
+        path.write_bytes(content)
+        await made.services.database.held_log_bytes(NOTABLE)
+        is_unchanged = path.read_bytes() == content
+        original.replace(path)
+    assert is_unchanged
+
+
 @pytest.mark.slow
 async def test_measuring_keeps_the_locks_of_the_programs_own_reader():
     is_held = """import apsw, sys

@@ -35,7 +35,7 @@ class Database:
         ids: the engine's source of ids and random numbers. Tests seed it, so its values can be reproducible.
         subscribe: sets the given event after every commit of any process. Returns a function that unsubscribes.
         wake_subscribers: sets the events of this process's subscribers now.
-        held_log_bytes: how much of SQLite's write-ahead log a reader holds, if at least the given size; else 0.
+        measure_log: the engine's part of `held_log_bytes`.
     """
 
     _store: Store
@@ -45,7 +45,7 @@ class Database:
     ids: Ids
     subscribe: Callable[[asyncio.Event], Callable[[], None]]
     wake_subscribers: Callable[[], None]
-    held_log_bytes: Callable[[int], Awaitable[int]] = _no_log
+    measure_log: Callable[[int], Awaitable[int]] = _no_log
 
     @property
     def path(self) -> Path | None:
@@ -56,6 +56,13 @@ class Database:
         """Return whether the worker with a key is alive. Only an observer sees that a heartbeat has stopped."""
         self._store.follow(_OBSERVE_WORKERS_S)
         return self._store.liveness.is_alive
+
+    async def held_log_bytes(self, at_least: int) -> int:
+        """Return how much of SQLite's write-ahead log a reader holds; 0 if it is less than that, or unknown."""
+        with self._writer.errors.guard("cannot measure the write-ahead log"):  # other incidents must still show
+            self._store.check_file()  # or the old log would be copied into the file that has replaced the database
+            return await self.measure_log(at_least)
+        return 0
 
     async def read(self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
