@@ -47,11 +47,11 @@ async def test_findings_that_only_harm_hide_no_check(server, monkeypatch):
     assert {finding.check for finding in findings} >= OF_CLIENT
 
 
-def test_the_application_is_named_before_the_advice_to_end_it(server, monkeypatch):
+def test_the_application_is_named_before_the_advice_to_end_it(primary, monkeypatch):
     monkeypatch.setattr(doctor, "_LONG_S", 0)
-    with psycopg.connect(server.url, application_name="pg_dump") as backup:
+    with psycopg.connect(primary.url, application_name="pg_dump") as backup:
         backup.execute("SELECT pg_current_xact_id()")
-        [message] = [finding.message for finding in doctor.examine(server.url) if finding.check == "transactions"]
+        [message] = [finding.message for finding in doctor.examine(primary.url) if finding.check == "transactions"]
     assert "of osp (application 'pg_dump', client 127.0.0.1 port" in message.partition("pg_terminate_backend")[0]
 
 

@@ -61,7 +61,13 @@ async def test_an_outpaced_worker_takes_the_runs_that_nobody_else_takes(url, run
     async with outpaced(url) as engine, connect(url, worker=False) as web:
         await web.start_many(mail, range(runs))
         await until(lambda: engine.store.here.rows("SELECT count(ended_at) FROM runs") == [(runs,)])
-        assert not engine.worker.claimer.is_outpaced
+        assert engine.store.here.rows("SELECT DISTINCT status FROM runs") == [("completed",)]
+
+
+async def test_a_run_ends_the_lag(url):
+    async with outpaced(url) as engine:
+        engine.worker.claimer.on_started(RunState(key=7, workflow=mail.name))
+        assert not engine.router.may_lag()
 
 
 @pytest.mark.parametrize(
