@@ -9,13 +9,12 @@ from contextlib import suppress
 from contextvars import Context
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from osprotocol._foundation.clock import monotonic_s
 from osprotocol.errors import OSProtocolError
 
 if TYPE_CHECKING:
     from osprotocol.client import Client
 
-_DELAY_S: Final = 0.025
+_DELAY_S: Final = 0.05
 """The starts of this time wake the event loop only once."""
 
 
@@ -32,19 +31,28 @@ class NewHandles:
         self._client = client
         self._loop = asyncio.get_running_loop()
         self._handles: deque[weakref.ref[Handle]] = deque()
-        self._due_at_s = 0.0
+        self._has_timer = False
         self._task: asyncio.Task[None] | None = None
 
     def add(self, handle: Handle) -> None:
         """Let a handle follow its run soon. From any thread; a signal handler may raise at any point."""
         self._handles.append(weakref.ref(handle))
-        now_s = monotonic_s()
-        if now_s >= self._due_at_s and not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._loop.call_later, _DELAY_S, self._on_due, context=Context())
-            self._due_at_s = now_s + 0.9 * _DELAY_S  # a timer may fire a little early
+        if not self._has_timer and not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(self._set_timer, context=Context())
 
-    def _on_due(self) -> None:
-        if self._task is None or self._task.done():
+    def _set_timer(self) -> None:
+        if not self._has_timer:
+            self._has_timer = True
+            self._loop.call_later(_DELAY_S, self._on_timer)
+
+    def _on_timer(self) -> None:
+        self._has_timer = False  # first, so that a handle that is added now sets the next one
+        if self._handles:
+            self._set_timer()
+        while self._handles and self._handles[0]() is None:
+            self._handles.popleft()
+        is_following = self._task is not None and not self._task.done()
+        if self._handles and not is_following:
             self._task = self._loop.create_task(self.follow())
 
     async def follow(self) -> None:
