@@ -59,10 +59,11 @@ class Database:
 
     async def held_log_bytes(self, at_least: int) -> int:
         """Return how much of SQLite's write-ahead log a reader holds; 0 if it is less than that, or unknown."""
+        held = 0
         with self._writer.errors.guard("cannot measure the write-ahead log"):  # other incidents must still show
             self._store.check_file()  # or the old log would be copied into the file that has replaced the database
-            return await self.measure_log(at_least)
-        return 0
+            held = await self.measure_log(at_least)
+        return held
 
     async def read(self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
