@@ -1,15 +1,14 @@
 """An idle worker that others outpace lets notifications pile up for a moment, and misses no run."""
 
 import asyncio
-import threading
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager
+from unittest import mock
 
 import pytest
 
 from osprotocol import connect, task
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres import listener
-from osprotocol._postgres.notify_payload import NotifyPayload
 from tests.postgres import test_traffic
 from tests.processes.waiting import until
 
@@ -64,29 +63,11 @@ async def test_an_outpaced_worker_takes_the_runs_that_nobody_else_takes(url, run
         assert engine.store.here.rows("SELECT DISTINCT status FROM runs") == [("completed",)]
 
 
-async def test_a_run_ends_the_lag(url):
+@pytest.mark.parametrize("is_outpaced", [True, False])
+async def test_only_an_outpaced_worker_stops_listening_for_a_moment(url, is_outpaced):
     async with outpaced(url) as engine:
-        engine.worker.claimer.on_started(RunState(key=7, workflow=mail.name))
-        assert not engine.router.may_lag()
-
-
-@pytest.mark.parametrize(
-    ("facts", "wakes"),
-    [
-        ({}, False),
-        ({"ready": 3}, False),
-        ({"ready": 1}, True),
-        ({"due_at": 2**60}, True),
-        ({"has_workers": True}, True),
-        ({"has_deleted": True}, True),
-    ],
-    ids=str,
-)
-async def test_runs_that_others_have_taken_do_not_wake_an_outpaced_worker(url, monkeypatch, facts, wakes):
-    payload, woken_by = NotifyPayload(**facts), []
-    payload.note(RunState(key=7, workflow=mail.name), 1)
-    async with outpaced(url) as engine:
-        with closing(engine.store._new_connection()) as connection:
-            monkeypatch.setattr(engine.store, "wake_readers", lambda: woken_by.append(threading.current_thread()))
-            engine.store.read_changes(connection, payload)
-    assert (threading.current_thread() in woken_by) == wakes
+        if not is_outpaced:
+            engine.worker.claimer.on_started(RunState(key=7, workflow=mail.name))
+        own = mock.Mock(_may_lag=engine.store._listener._may_lag, _pause_s=lambda: 5)
+        listener.NotificationListener._receive(own, mock.Mock())
+    assert own._wait.call_args_list == [mock.call((own._wakeup.fileno(),), listener._LAG_S)] * is_outpaced

@@ -119,8 +119,6 @@ class Follower(ABC):
         wanted = self._watched_among(set(touched), is_served=may_call_back)
         states, events = self._read_since(connection, self._last_seen(wanted, touched))
         work = _work_for_us(connection, payload, is_served=is_served)
-        if not (wanted or has_deleted) and self._is_taken_by_others(connection, work):
-            return
         if wanted and self._is_waiting_client():
             self.follow()
 
@@ -150,16 +148,6 @@ class Follower(ABC):
 
     def _is_waiting_client(self) -> bool:
         return self.owner is None and self.interest.is_waiting()
-
-    def _is_taken_by_others(self, connection: Connection, work: _Work) -> bool:
-        """Return whether nothing is left of the runs that piled up while a worker lagged. A search would cost more.
-
-        A single run is not checked: the worker would then lose every race for one, and never get its share.
-        """
-        is_only_runs = work.due_at is None and not work.may_affect_workers
-        if not is_only_runs or work.ready == 1 or not self.interest.may_lag():
-            return False
-        return not work.ready or not connection.rows("any_ready_run")
 
     def _signal_threads(self, runs: Iterable[int]) -> None:
         """Wake the threads that wait for one of these runs."""
