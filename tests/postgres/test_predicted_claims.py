@@ -167,6 +167,32 @@ def test_a_batch_with_other_operations_assumes_nothing(store):
     assert batch.operations[0].result is False
 
 
+def search_and_check(store, *, writes=False):
+    """Commit a search, a note on run 1 and a check that finds that run. Return what each try got from the check."""
+    found = []
+
+    def work(transaction):
+        transaction.rows("ready_runs", '["publish"]', 0, 0, "[]", 9, "null", "[]")
+        if writes:
+            transaction.execute("put_setting", "name", "value")
+        noting(1)(transaction)
+        found.append(transaction.rare_keys("runs_with_messages", "[1]"))
+
+    assert commit(store, work).operations[0].error is None
+    return found
+
+
+def test_a_wrong_assumption_after_a_search_writes_nothing_and_is_not_repeated(store):
+    stored(store, 1, origin="{}")
+    assert [search_and_check(store), search_and_check(store)] == [[[], [1]], [[1]]]
+    assert store.here.load(1).event == 3
+
+
+def test_nothing_is_assumed_after_a_write(store):
+    stored(store, 1, origin="{}")
+    assert search_and_check(store, writes=True) == [[1]]
+
+
 # -------------------------------------------------------------------------------------------- the worker
 
 calls = []

@@ -223,7 +223,8 @@ class EmbeddedEngine:
             self.worker.release_claim(state)
         self.worker.claimer.on_commit(group)
         self.worker.parent_clocks.on_commit(group.changes)
-        self.router.distribute(group.external_changes)
+        if group.external_changes:
+            self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
         self.reporter.on_changes(group.changes, self.worker.errors_by_run)
         if process_exit.is_ours:

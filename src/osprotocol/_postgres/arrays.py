@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from itertools import repeat
 from typing import Any
 
 from psycopg.adapt import Buffer, Dumper
@@ -32,7 +33,10 @@ def numbers(column: Sequence[int | None]) -> Numbers:
     if not column:
         return Numbers(_HEAD.pack(0, 0, _BIGINT, 0, 1)[:12])
     pack = _NUMBER.pack
-    cell_by_value = {value: _NULL if value is None else pack(8, value) for value in set(column)}
+    distinct = set(column)
+    if len(distinct) == len(column) and None not in distinct:  # such as keys and checksums
+        return Numbers(_HEAD.pack(1, 1, _BIGINT, len(column), 1) + b"".join(map(pack, repeat(8), column)))
+    cell_by_value = {value: _NULL if value is None else pack(8, value) for value in distinct}
     return Numbers(_array(_BIGINT, column, cell_by_value))
 
 

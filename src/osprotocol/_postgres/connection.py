@@ -48,6 +48,7 @@ _GROWTH_CHECK_S = 0.1
 """How long a connection waits for answers, in all, between two checks of whether the tables have outgrown its plans."""
 _MOST_UNSENT_BYTES = 8 << 20
 """libpq copies what one round trip sends, and never shrinks that buffer."""
+_BEGIN = Call("BEGIN")
 _COMMIT = Call("COMMIT")
 _SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
 _OTHER_SERVER = "osprotocol.the_server_has_changed"
@@ -267,6 +268,8 @@ class Connection:
     def _opening(self, mode: str, settings: dict[str, str]) -> list[Dumped]:
         """The statements that begin a transaction with these settings, besides the required ones."""
         local = REQUIRED | settings if self.is_pooled else settings
+        if mode == self._mode and not local:
+            return [self._pipeline.dump(_BEGIN)]  # a session of our own has that mode as its default
         opening = [f"BEGIN ISOLATION LEVEL {mode}"]
         if local:
             opening.append(set_config(local, is_local=True) + self._server_check)

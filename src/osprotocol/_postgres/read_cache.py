@@ -103,6 +103,7 @@ class ReadCache:
     Attributes:
         expected: the reads that join the next round trip.
         misses: how often `rows` had to wait for the server.
+        has_writes: the transaction has executed a query that may write.
     """
 
     def __init__(self, connection: Connection) -> None:
@@ -111,6 +112,7 @@ class ReadCache:
         self._writes = WriteLog()
         self.expected: list[Need] = []
         self.misses = 0
+        self.has_writes = False
 
     def get(self, need: Need) -> list[tuple[Any, ...]] | None:
         """Return a cached answer, unless it is stale."""
@@ -147,6 +149,7 @@ class ReadCache:
 
     def note_write(self, query: str, rows: Sequence[Sequence[object]]) -> None:
         """Distrust the answers that a write affects."""
+        self.has_writes |= query != LOAD
         if self._answers and rows:
             self._writes.add(query, rows)
 

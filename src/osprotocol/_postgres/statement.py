@@ -56,24 +56,36 @@ _OPTIONAL = (
     *("started_in", "has_declared_timeout", "has_timed_ancestor", "start_functions"),
 )
 """Columns that are null in most new runs."""
-_rare_of, _optional_of = reader_of(_RARE), reader_of(_OPTIONAL)
-_ALL_NULL = (None,) * len(_OPTIONAL)
+_ZERO = (
+    *(column for column in _RARE if getattr(RunState(), column) == 0),
+    *("depth", "head_start", "judged", "wake", "active_us", "open_requests"),
+)
+"""Columns that are 0 in most new runs."""
+_rare_of, _unsent_of = reader_of(_RARE), reader_of(_OPTIONAL + _ZERO)
+_USUAL = _unsent_of(RunState())
 
 
 class _Part:
-    """Rows for one of the queries in ``commit.sql``, and which of their columns hold numbers; the others hold texts."""
+    """Rows for one of the queries in ``commit.sql``, and which of their columns hold numbers; the others hold texts.
 
-    def __init__(self, name: str, columns: Sequence[str], *rows: type) -> None:
+    Attributes:
+        zeros: further columns, which are 0 in all rows and so are part of the SQL.
+    """
+
+    def __init__(self, name: str, columns: Sequence[str], *rows: type, zeros: Sequence[str] = ()) -> None:
         hints = {name: hint for row in rows for name, hint in get_type_hints(row).items()}
         self.name, self.columns = name, tuple(columns)
         self.are_numbers = [bool({int, bool} & {hints[column], *get_args(hints[column])}) for column in columns]
+        self.zeros = zeros
         self.row_of = reader_of(self.columns)
 
 
 _CHANGED = _Part("changed", (*MUTABLE_COLUMNS, "key"), RunState)
 _CHANGED_AS_USUAL = _Part("changed", [column for column in _CHANGED.columns if column not in _RARE], RunState)
 _MADE = _Part("made", RUN_COLUMNS, RunState)
-_MADE_AS_USUAL = _Part("made", [column for column in RUN_COLUMNS if column not in _OPTIONAL], RunState)
+_MADE_AS_USUAL = _Part(
+    "made", [column for column in RUN_COLUMNS if column not in _OPTIONAL + _ZERO], RunState, zeros=_ZERO
+)
 _OTHERS = {
     "events": _Part("events", ("run", *Event._fields, "checksum"), Event, _Numbered),
     "requests": _Part("requests", REQUEST_COLUMNS, RequestState),
@@ -101,17 +113,19 @@ class Statement:
                 made.append(run.state)
             elif not run.events and run.before == run.state.but(updated_at=run.before and run.before.updated_at):
                 continue  # without an event to collide, it would undo what another process commits meanwhile
+            elif not run.is_rewritten:
+                self._still.append(run.state.key)
             elif run.before is None or _rare_of(run.state) != _rare_of(run.before):
                 changed.append(run.state)
                 are_usual = False
-            elif run.is_rewritten:
-                changed.append(run.state)
             else:
-                self._still.append(run.state.key)
+                changed.append(run.state)
         self._known = len(changed) + len(self._still)
-        changed.sort(key=attrgetter("key"))
-        self._add_runs(_CHANGED_AS_USUAL if are_usual else _CHANGED, changed)
-        self._add_runs(_MADE_AS_USUAL if set(map(_optional_of, made)) <= {_ALL_NULL} else _MADE, made)
+        if changed:
+            changed.sort(key=attrgetter("key"))
+            self._add_runs(_CHANGED_AS_USUAL if are_usual else _CHANGED, changed)
+        if made:
+            self._add_runs(_MADE_AS_USUAL if set(map(_unsent_of, made)) <= {_USUAL} else _MADE, made)
 
     def _add_runs(self, part: _Part, runs: list[RunState]) -> None:
         self._add(part, list(map(part.row_of, runs)))
@@ -161,10 +175,11 @@ def _sql_of(
         parts.append(f"obstacles AS MATERIALIZED ({query})")
         condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
     for part, is_single in chosen:
-        name, columns, kinds = part.name, part.columns, enumerate(part.are_numbers, used + 1)
+        name, columns, kinds = part.name, (*part.columns, *part.zeros), enumerate(part.are_numbers, used + 1)
         # `unnest` is not in FROM, where the server would first copy each array into a table.
         form = "${}::{}" if is_single else "unnest(${}::{}[])"
-        values = (form.format(number, "bigint" if is_number else "text") for number, is_number in kinds)
+        values = [form.format(number, "bigint" if is_number else "text") for number, is_number in kinds]
+        values += ["0::bigint"] * len(part.zeros)
         marks = {
             "{rows}": f"(SELECT {', '.join(values)}{condition}) AS d ({', '.join(columns)})",
             "{columns}": ", ".join(columns),
@@ -173,7 +188,7 @@ def _sql_of(
             "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),
         }
         parts.append(f"{name} AS ({_filled(name, marks)})")
-        used += len(columns)
+        used += len(part.columns)
     changed = "(SELECT count(*) FROM changed)" if chosen[0][0].name == "changed" else "0"
     still = _filled("count_still", {"{keys}": f"${used + 2}"}) if has_still else "0"
     only_if = {"{changed}": changed, "{still}": still, "{meant}": f"${used + 1}"}

@@ -31,7 +31,7 @@ from osprotocol._postgres.keys import Keys
 from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.migrations import migrate
 from osprotocol._postgres.notify_payload import NotifyPayload
-from osprotocol._postgres.pipeline import Call, Result
+from osprotocol._postgres.pipeline import Binary, Call, Result
 from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.settings import NO_TIMEOUTS, idle_timeout_after
@@ -72,6 +72,7 @@ class Store(Follower):
     path = None
     dialect = DIALECT
     is_local = False
+    is_contended = False
 
     def __init__(self, address: Address, clock: Clock, durability: str = "full", save: Save | None = None) -> None:
         super().__init__()
@@ -87,6 +88,7 @@ class Store(Follower):
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
         self._takes_turns_until_s = 0.0
+        self._had_rare_keys = False
         self._readings: list[PostgresReader] = []
         first = self._new_connection()
         try:
@@ -241,6 +243,7 @@ class Store(Follower):
         begun_at_s = monotonic_s()
         transaction.may_assume = precautions.may_assume and not self._queries.lacks_indexes  # its check needs them
         transaction.takes_turn = begun_at_s < self._takes_turns_until_s
+        transaction.had_rare_keys = self._had_rare_keys
         return _Try(transaction, operations, begun_at_s)
 
     def _decide_and_write(
@@ -330,9 +333,8 @@ class Store(Follower):
         try:
             if earlier is not None:
                 payload.add(earlier)
-            written, is_notified = connection.commit(
-                last, connection.call("ring", self._channel, texts([*payload.texts()]))
-            )
+            arguments = Binary([self._channel.encode(), texts([*payload.texts()])])
+            written, is_notified = connection.commit(last, Call(self._queries["ring"], arguments))
         finally:
             if earlier is not None and not is_notified:
                 self._listener.send(earlier)
@@ -340,6 +342,7 @@ class Store(Follower):
 
     def _succeed(self, group: CommitBatch, transaction: PostgresTransaction) -> None:
         group.complete(transaction, self)
+        self._had_rare_keys = transaction.had_rare_keys
         for key, (state, events) in group.changes.items():
             if events:
                 self._newest_written = key, events[-1].number, events[-1].at

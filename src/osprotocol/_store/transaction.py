@@ -137,7 +137,7 @@ class LogRow(NamedTuple):
 def checksum(run: int, event: Sequence[Any]) -> int:
     """Return the checksum of an event. Verify it on the row's columns, since `event_of_row` drops a damaged status."""
     number, at, type, status, position, name, digest, _, value, _ = event
-    text = f"{run}|{number}|{at}|{type}|{status}|{position}|{name}|{digest}|{value}"
+    text = f"{run}|{number}|{at}|{type}|{status!s}|{position!s}|{name!s}|{digest!s}|{value}"
     return zlib.crc32(text.encode("utf-8", "surrogatepass"))
 
 

@@ -13,8 +13,7 @@ INSERT INTO runs ({columns}) SELECT * FROM {rows};
 -- The transaction has its own number before its events have theirs: `Watermark` stands on that.
 -- name: events
 INSERT INTO journal (id, {columns})
-SELECT nextval('{schema}.journal_ids'), d.* FROM (SELECT pg_current_xact_id() AS began OFFSET 0) AS own, {rows}
-WHERE began IS NOT NULL;
+SELECT nextval('{schema}.journal_ids'), d.* FROM {rows} WHERE (SELECT pg_current_xact_id()) IS NOT NULL;
 
 -- name: requests
 INSERT INTO requests ({columns}) SELECT * FROM {rows} ON CONFLICT (key) DO UPDATE SET {requests_taken};

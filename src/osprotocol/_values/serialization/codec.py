@@ -56,6 +56,7 @@ Report: TypeAlias = Callable[[str, list[Loss]], None]
 """Is told what is lost of a value, with the name of that value. It may raise to reject the value."""
 
 EXACT = (str, int, bool, type(None))
+_SHORT_TEXT: Final = 128
 _UNDECLARED: Final[frozenset[type]] = frozenset(
     (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
 )
@@ -286,7 +287,8 @@ class Codec(Generic[T]):
         is_short = back is None or (type(back) is int and back.bit_length() <= 64)
         if is_short:
             return to_json(back), back  # it cannot fail or exceed a limit
-        data = self.write(back)
+        is_short_text = type(back) is str and len(back) <= _SHORT_TEXT and back.isascii()
+        data = to_json(back) if is_short_text else self.write(back)
         return Stable((data, back)) if type(back) is str else (data, back)  # only text is worth it
 
     def _write_and_check(self, value: Any, classes: set[type]) -> _Checked:
