@@ -68,6 +68,8 @@ class FileLocks:
     """A lock lasts as long as its process, frozen or not."""
     ends_with_process = True
     revision = None
+    is_contended = False
+    """The last `begin_writing` had to wait for another process."""
 
     def __init__(self, path: str) -> None:
         self.path = path
@@ -94,7 +96,8 @@ class FileLocks:
         until = monotonic_s() + patience_s
         if not self._turn.acquire(timeout=patience_s):
             return False
-        if _wait(self._file, fcntl.F_WRLCK, _WRITING, 1, until):
+        self.is_contended = not _lock(self._file, fcntl.F_WRLCK, _WRITING, 1)
+        if not self.is_contended or _wait(self._file, fcntl.F_WRLCK, _WRITING, 1, until):
             return True
         self._turn.release()
         return False

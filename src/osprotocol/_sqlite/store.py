@@ -230,6 +230,11 @@ class Store:
             group.split(self)
         return group
 
+    @property
+    def is_contended(self) -> bool:
+        """Whether the last commit had to wait for that of another process."""
+        return self.locks.is_contended
+
     def commit_alone(self, operation: Operation) -> None:
         """Commit one operation past the event loop, which gets the changes in order with its next poll or commit."""
         with self.lock:

@@ -98,7 +98,8 @@ class ChangeFeed:
         """Distribute what other processes have committed. Return False if it cannot be read now."""
         changes = None
         # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
-        if self._writer.is_settled:
+        # One that gives way reads these commits soon, all at once.
+        if self._writer.is_settled and not self._writer.is_giving_way:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:

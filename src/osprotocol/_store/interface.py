@@ -181,6 +181,10 @@ class Store(Protocol):
         """Whether a query on `here` takes microseconds. If not, `here` is only for rare queries."""
 
     @property
+    def is_contended(self) -> bool:
+        """Whether processes commit one at a time, and the last commit had to wait for its turn."""
+
+    @property
     def lag_s(self) -> float:
         """How long it takes to notice other processes' commits if they have to be polled for; else zero."""
 

@@ -70,6 +70,7 @@ _LEAST_S = 0.000_01
 _MANY_CLAIMS = 16
 _HEAD_START_S = 0.008
 """How long the loop stands still at most while a worker drains a backlog."""
+_GIVE_WAY_S = 0.02
 
 
 class Writer:
@@ -77,6 +78,7 @@ class Writer:
 
     Attributes:
         round: counts the batches that were sent. An operation that was queued in the current round is still waiting.
+        is_giving_way: see `give_way`.
         errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
 
     Args:
@@ -99,6 +101,7 @@ class Writer:
         self.errors = ErrorLog()
         self.round = 0
         self._has_large = False
+        self.is_giving_way = False
 
     @property
     def is_idle(self) -> bool:
@@ -140,6 +143,16 @@ class Writer:
     def expect_large(self) -> None:
         """Commit this round off the event loop, because one of its operations has a large value or is slow."""
         self._has_large = True
+
+    def give_way(self) -> None:
+        """Leave the database to other processes for a moment, unless a start or a person's decision is queued."""
+        if not self.is_giving_way:
+            self.is_giving_way = True
+            self._loop.call_later(_GIVE_WAY_S, self._stop_giving_way)
+
+    def _stop_giving_way(self) -> None:
+        self.is_giving_way = False
+        self._schedule()
 
     def put_quietly(self, run: Callable[[Transaction], Any]) -> None:
         """Queue a function whose outcome nothing awaits. It is dropped if the writer has closed."""
@@ -193,6 +206,8 @@ class Writer:
         self._scheduled = False
         if not self._queue or self._in_flight:
             return  # the queue is sent when the batch in flight returns
+        if self.is_giving_way and not any(operation.force_sync for operation in self._queue):
+            return
         self.round += 1
         if self._has_large:
             self._has_large = False

@@ -139,6 +139,7 @@ class Claimer:
         self._held = WorkflowCache(lambda workflows: held_workflows(workflows, self.pauses))
         self._predicted: RunState | None = None
         self._announcements_since_claim = 0
+        self._last_claimed = 0
 
     # ------------------------------------------------------------ on the event loop
 
@@ -203,6 +204,7 @@ class Claimer:
 
     def on_commit(self, group: CommitBatch) -> None:
         """Count the runs that this process made ready, including those that it claimed in the same commit."""
+        self._last_claimed = len(group.claimed)
         if self.other_codes and (parked := [key for key, change in group.changes.items() if change.state.is_parked]):
             self._writer.put_quietly(partial(new_code.wake_parked, keys=parked))
         if self._share.costs:
@@ -255,10 +257,18 @@ class Claimer:
             self._share.wait(self._store.lag_s)
         elif not has_more:
             self._share.stop_waiting()
+            self._give_way_to_starts()
         self.backlog = self.backlog or has_more
         self.claim_more()
         if self._without_room:
             self._host.loop.call_soon(self._on_room)  # once the claimed runs count
+
+    def _give_way_to_starts(self) -> None:
+        """Make fewer and larger commits while this worker keeps up with processes that compete for SQLite's lock."""
+        is_stream = self._last_claimed > 1
+        if is_stream and self._store.is_contended:
+            self._writer.give_way()
+            self.backlog = True  # the search that follows also reads what was committed meanwhile
 
     # ------------------------------------------------------------ in a transaction
 
