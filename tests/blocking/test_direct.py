@@ -94,6 +94,21 @@ def test_a_handle_that_is_kept_follows_its_run_without_any_call(engine):
     assert list(engine.router.listeners) == [run._started[1]._state.key]
 
 
+def test_a_dropped_handle_does_not_make_the_store_listen(engine, monkeypatch):
+    monkeypatch.setattr("osprotocol._blocking.new_handles._DELAY_S", 3_600)
+    run = blocking().start(doubled, 2)
+    assert run.status == "pending"
+    route, followed = run._route, []
+    monkeypatch.setattr(engine.store, "follow", lambda: followed.append(True))
+    del run
+
+    async def decide(client):
+        engine.router.feed._wake_store()
+
+    route.call(decide)
+    assert followed == []
+
+
 def test_a_start_that_closing_overtakes_connects_again(engine, monkeypatch):
     before_next(monkeypatch, engine.writer.thread, "call", background.close_clients)
     assert [osprotocol.start(doubled, 1)] == ids()

@@ -43,7 +43,8 @@ _RELEASE_EVERY_S: Final = 1.0
 class _Shared:
     """The client of one target, which connects once for all calls that need it."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: Target, release_dropped: Callable[[], None]) -> None:
+        self._release_dropped = release_dropped
         self.users = 0
         self.engine: Any = None
         self.direct: Direct | None = None
@@ -58,8 +59,9 @@ class _Shared:
             self.engine.callbacks.off_the_loop = _in_new_thread
             self.engine.callbacks.is_secondary = lambda: _is_connected_to(target)
         self._file = None if self.path is None else identity_of(self.path)
-        if hasattr(self.engine, "store") and not has_green_threads():
-            self.direct = self._new_direct(client)
+        if hasattr(self.engine, "store"):
+            self.engine.router.feed.release_dropped = self._release_dropped
+            self.direct = None if has_green_threads() else self._new_direct(client)
         return client
 
     def _new_direct(self, client: Client) -> Direct | None:
@@ -182,7 +184,7 @@ class Background:
         """Use the client of a target. That of any other target is closed as soon as nothing uses it."""
         shared = self._shared_by_target.get(target)
         if shared is None or not shared.is_usable:
-            shared = _Shared(target)
+            shared = _Shared(target, self._release)
             self._shared_by_target = {target: shared} | {
                 other: one for other, one in self._shared_by_target.items() if one.users and other != target
             }

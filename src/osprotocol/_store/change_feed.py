@@ -25,11 +25,15 @@ class ChangeFeed:
 
     On SQLite a commit may lack its signal: its writer is an older release, or has died. So the first write to the log
     also starts a poll, which continues until nobody writes. Without a watch, it never ends.
+
+    Attributes:
+        release_dropped: frees the handles that other threads have dropped, so that no store listens for their sake.
     """
 
     def __init__(
         self, store: Store, writer: Writer, distribute: Callable[[dict[int, Change]], None], watch: WriteWatcher | None
     ) -> None:
+        self.release_dropped: Callable[[], None] = lambda: None
         self._store = store
         self._writer = writer
         self._distribute = distribute
@@ -61,6 +65,7 @@ class ChangeFeed:
 
     def _wake_store(self) -> None:
         self._waking = None
+        self.release_dropped()
         if self._store.interest.is_waiting():
             self._store.follow()
 
