@@ -1,5 +1,6 @@
 """What lets a batch share its round trips on PostgreSQL, crossed with every feature in the simulation."""
 
+import gc
 import random
 from types import SimpleNamespace
 
@@ -32,9 +33,13 @@ def with_dry_runs(patch):
             return None if chance.random() < 0.2 else answers[need]
 
         states = SimpleNamespace(get=lambda key: real._runs[key].state if key in real._runs else real._cache.get(key))
-        dry = DryRun(states, cached, real.now)
-        for work in works:
-            dry.outcome_of(work)
+        # The simulation collects no garbage, so a dry run's cycles would keep handles listening. Collect only those.
+        gc.freeze()
+        try:
+            list(map(DryRun(states, cached, real.now).outcome_of, works))
+            gc.collect()
+        finally:
+            gc.unfreeze()
 
     def noting(store, operations):
         batch[:] = operations
