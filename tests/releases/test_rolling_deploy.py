@@ -43,6 +43,8 @@ def each_release(has_format):
 OF_ANY_FORMAT = each_release(lambda format: True)
 OF_AN_OLDER_FORMAT = each_release(lambda format: format < NEWEST_FORMAT)
 BEFORE_FORMATS = each_release(lambda format: format == FIRST_FORMAT)
+BEFORE_SAFE_RECOVERY = each_release(lambda format: format < SAFE_RECOVERY)
+SINCE_SAFE_RECOVERY = each_release(lambda format: format >= SAFE_RECOVERY)
 BEFORE_SAGAS = each_release(lambda format: format < SAGAS)
 SINCE_FORMATS = each_release(lambda format: format > FIRST_FORMAT)
 
@@ -255,12 +257,25 @@ async def test_of_two_stopped_runs_its_code_tries_only_the_one_that_it_can_read(
         assert [one.kind for one in (await client.get(modern.id)).requests] == ["attention"]
 
 
-@OF_AN_OLDER_FORMAT
-async def test_it_does_not_end_a_run_whose_cleanup_asks(old):
+async def with_a_cleanup_that_asks(old):
     run = await parked(old, flows.edited, False)
     async with only_new(old, "code") as client:
         await (run := await client.get(run.id)).cancel()
-        await asked(run)
+        return await asked(run)
+
+
+@SINCE_SAFE_RECOVERY
+async def test_it_runs_a_cleanup_that_asks_if_its_code_fits(old):
+    run = await with_a_cleanup_that_asks(old)
+    async with only_old(old) as client:
+        old.do("respond", run.id, "retry")  # it may have noticed by itself that it has the workflow again
+        types = [event.type async for event in (await client.get(run.id)).events()]
+    assert types[-2:] == ["cancel.delivered", "run.cancelled"]
+
+
+@BEFORE_SAFE_RECOVERY
+async def test_it_does_not_end_a_run_whose_cleanup_asks(old):
+    run = await with_a_cleanup_that_asks(old)
     async with only_old(old):
         assert old.do("cancel", run.id) is None
         assert await (await flows.plain.start(False)).result != __version__
