@@ -270,11 +270,22 @@ class Follower(ABC):
         }
         missed = self._watched_among(set(gaps), is_served=True) if gaps else set[int]()
         rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
+        if unseen := self._unseen_with_callbacks(transaction):
+            rows = [*rows, *connection.rows("events_since_scan", (numbers(unseen), self._scanned.settled))]
         return {
             key: Change(before, [event for event in events if event.number < firsts[key]])
             for key, events in _by_run(rows).items()
             if (before := transaction.before(key)) is not None
         }
+
+    def _unseen_with_callbacks(self, transaction: PostgresTransaction) -> list[int]:
+        """Return the runs that this worker changes before their notification arrives, if callbacks need its events."""
+        lanes = () if self.owner is None else self.interest.workflows(with_callbacks=True)
+        if lanes == () or transaction.predicted is not None:
+            return []
+        stored = (run.state for run in transaction.altered if not run.is_new)
+        unseen = (state for state in stored if state.key not in self._seen_event_by_run)
+        return [state.key for state in unseen if lanes is None or (state.queue or state.workflow) in lanes]
 
     def _is_behind(self, connection: Connection) -> bool:
         """Return whether a server lacks the last event that this process has seen, and so is no longer the primary."""

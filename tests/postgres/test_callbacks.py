@@ -1,0 +1,58 @@
+"""A worker that finds a run before its notification arrives still calls back for each status."""
+
+import pytest
+
+from osprotocol import Context, RunOptions, connect, workflow
+from osprotocol._postgres.connection import Connection
+from osprotocol.workflow import known_workflows
+from tests.postgres import test_traffic
+from tests.processes.waiting import until
+
+pytestmark = [pytest.mark.postgres, pytest.mark.usefixtures("only_when_told")]
+database, url, only_when_told = test_traffic.database, test_traffic.url, test_traffic.only_when_told
+
+NAME = "callbacks.unannounced"
+
+
+async def flow(ctx: Context, asks: bool) -> None:
+    if asks:
+        await ctx.wait_for_approval("Go?")
+
+
+@pytest.fixture
+def define():
+    yield lambda **options: workflow(name=NAME, options=RunOptions(**options))(flow)
+    del known_workflows()[NAME]
+
+
+@pytest.fixture(autouse=True)
+def no_notifications(monkeypatch):
+    receive = Connection.notifications
+    monkeypatch.setattr(Connection, "notifications", lambda connection: list(receive(connection))[:0])
+
+
+async def search_until_completed(worker, statuses):
+    worker._engine.worker.claimer.on_ready()
+    await until(lambda: "completed" in statuses)
+
+
+@pytest.mark.parametrize("queues", [None, ["default"]])
+async def test_the_start_is_called_back(url, define, queues):
+    statuses = []
+    defined = define(on_status_change=statuses.append)
+    async with connect(url, queues=queues) as worker, connect(url, worker=False) as web:
+        await web.start(defined, False)
+        await search_until_completed(worker, statuses)
+    assert statuses == ["pending", "in-progress", "completed"]
+
+
+async def test_an_answer_is_called_back_but_nothing_from_before_the_worker_began(url, define):
+    async with connect(url) as before_the_deploy:
+        run = await before_the_deploy.start(define(), True)
+        await until(lambda: run.status == "awaiting")
+    statuses = []
+    define(on_status_change=statuses.append)
+    async with connect(url) as worker, connect(url, worker=False) as web:
+        await (await web.get(run.id)).approve()
+        await search_until_completed(worker, statuses)
+    assert statuses == ["in-progress", "completed"]
