@@ -55,7 +55,7 @@ COMPARISONS = {
     ),
     "release-help": Comparison(
         _both(Setup("tasks.command", "--help")),
-        [Stage("command", 6)],
+        [Stage("command", 20)],
         [_row(f"time of `osp --help` vs. {VERSION}", "command", most=0.8)],
     ),
 }
