@@ -1,7 +1,8 @@
 """An idle worker that others outpace lets notifications pile up for a moment, and misses no run."""
 
 import asyncio
-from contextlib import asynccontextmanager
+import threading
+from contextlib import asynccontextmanager, closing
 from unittest import mock
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from osprotocol import connect, task
 from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres import listener
+from osprotocol._postgres.notify_payload import NotifyPayload
 from tests.postgres import test_traffic
 from tests.processes.waiting import until
 
@@ -61,6 +63,20 @@ async def test_an_outpaced_worker_takes_the_runs_that_nobody_else_takes(url, run
         await web.start_many(mail, range(runs))
         await until(lambda: engine.store.here.rows("SELECT count(ended_at) FROM runs") == [(runs,)])
         assert engine.store.here.rows("SELECT DISTINCT status FROM runs") == [("completed",)]
+
+
+@pytest.mark.parametrize(
+    ("news", "wakes"),
+    [({}, False), ({"has_workers": True}, True), ({"has_deleted": True}, True), ({"due_at": 2**62}, True)],
+)
+async def test_a_run_that_is_gone_wakes_an_outpaced_worker_only_with_other_news(url, news, wakes):
+    async with outpaced(url) as engine:
+        store, waking_threads = engine.store, []
+        store.wake_readers = lambda: waking_threads.append(threading.current_thread())
+        with closing(store._new_connection()) as connection:
+            store.read_changes(connection, NotifyPayload({7: 1}, ready=1, **news))
+        del store.wake_readers
+    assert (threading.current_thread() in waking_threads) == wakes
 
 
 @pytest.mark.parametrize("is_outpaced", [True, False])

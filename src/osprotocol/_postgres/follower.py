@@ -117,6 +117,9 @@ class Follower(ABC):
         is_served = _may_concern(payload, self.interest.workflows())
         may_call_back = _may_concern(payload, self.interest.workflows(with_callbacks=True))
         wanted = self._watched_among(set(touched), is_served=may_call_back)
+        if not wanted and self._leaves_worker_idle(connection, payload):
+            self.external_commits += 1
+            return
         states, events = self._read_since(connection, self._last_seen(wanted, touched))
         work = _work_for_us(connection, payload, is_served=is_served)
         if wanted and self._is_waiting_client():
@@ -133,6 +136,14 @@ class Follower(ABC):
             self.deletions += has_deleted or len(states) < len(wanted)
         self._scanned = scanned
         self.wake_readers()
+
+    def _leaves_worker_idle(self, connection: Connection, payload: NotifyPayload | None) -> bool:
+        """Return whether quicker workers have taken all that a payload announces. Asking costs less than a search."""
+        if payload is None or not self.interest.may_lag():
+            return False
+        if payload.has_workers or payload.has_deleted or payload.due_at is not None:
+            return False
+        return not (payload.ready and connection.rows("any_ready"))
 
     def _note_announced(self, first_by_run: dict[int, int]) -> None:
         announced = self._announced_event_by_run
