@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from osprotocol import Context, connect, workflow
+from osprotocol._services.accounts import sso
 from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import NotPermittedError
 from tests.postgres.harness import new_schema
@@ -47,6 +48,21 @@ async def test_who_signs_in_at_one_is_known_at_the_other(url: str) -> None:
         assert await second.tokens.find(secret) is None
         await second.users.change("ann", disabled=True, by="root")
         assert await first.sessions.find(session) is None
+
+
+async def test_a_sign_in_reads_users_under_a_lock(url, monkeypatch):
+    held, find = [], sso._find_or_connect
+    query = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
+
+    def find_and_count_locks(transaction, *arguments):
+        held.extend(transaction.connection.execute(query).rows)
+        return find(transaction, *arguments)
+
+    monkeypatch.setattr(sso, "_find_or_connect", find_and_count_locks)
+    async with connect(url, worker=False) as client:
+        account = Account("https://id.example.org", "a1", "ann@example.org", ())
+        await services_of(client).sso.sign_in(account, {"approver": True}, via="sso")
+    assert held == [(1,)]
 
 
 async def test_a_company_account_that_signs_in_at_both_is_one_person(url: str) -> None:

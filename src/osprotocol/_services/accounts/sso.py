@@ -82,6 +82,8 @@ class SsoAccounts:
         """
 
         def provision(transaction: Transaction) -> UserInfo:
+            # Otherwise the user that another server adds between two of these reads would look like a namesake.
+            transaction.lock("sign-in")
             key = _find_or_connect(transaction, account, via)
             if key is None:
                 return _add(transaction, account, roles, via)
