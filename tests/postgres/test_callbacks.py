@@ -1,10 +1,15 @@
-"""A worker that finds a run before its notification arrives still calls back for each status."""
+"""A process that sees a change before its notification arrives still calls back for each status."""
+
+import asyncio
+from contextlib import asynccontextmanager, closing
 
 import pytest
 
 from osprotocol import Context, RunOptions, connect, workflow
+from osprotocol._engine import change_router
 from osprotocol._postgres.connection import Connection
 from osprotocol.workflow import known_workflows
+from tests.patience import PATIENCE_S
 from tests.postgres import test_traffic
 from tests.processes.waiting import until
 
@@ -56,3 +61,33 @@ async def test_an_answer_is_called_back_but_nothing_from_before_the_worker_began
         await (await web.get(run.id)).approve()
         await search_until_completed(worker, statuses)
     assert statuses == ["in-progress", "completed"]
+
+
+@asynccontextmanager
+async def read_as_completed(url, defined, statuses):
+    """Yield a client, and the handle of a run whose end it has read but was not notified of."""
+    async with connect(url) as worker, connect(url, worker=False) as web:
+        store = web._engine.store
+        store._listener._on_changes = lambda *_: None
+        run = await defined.with_options(on_status_change=statuses.append).start(False)
+        worker._engine.worker.claimer.on_ready()
+        await until(lambda: store.here.rows("SELECT status FROM runs") == [("completed",)])
+        yield web, await run.refresh()
+
+
+async def test_a_result_that_was_read_early_waits_for_the_last_callback(url, define, monkeypatch):
+    monkeypatch.setattr(change_router, "_LAST_CHANGE_S", PATIENCE_S)
+    statuses = []
+    async with read_as_completed(url, define(), statuses) as (web, run):
+        store = web._engine.store
+        with closing(store._new_connection()) as connection:
+            asyncio.get_running_loop().call_soon(store.read_changes, connection, None)
+            await run.result
+        assert statuses == ["pending", "in-progress", "completed"]
+
+
+async def test_a_result_comes_with_a_warning_if_the_last_change_does_not(url, define, monkeypatch, caplog):
+    monkeypatch.setattr(change_router, "_LAST_CHANGE_S", 0)
+    async with read_as_completed(url, define(), []) as (_, run):
+        assert await run.result is None
+    assert "its last callbacks were not called" in caplog.text

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
@@ -18,6 +19,9 @@ from osprotocol._store.change_feed import ChangeFeed
 from osprotocol._store.interface import Interest, Reader, WriteWatcher
 from osprotocol._store.transaction import Change
 from osprotocol.engine import Listener
+
+_LAST_CHANGE_S = 6.0
+"""Long enough for the scan that finds a change whose notification was lost."""
 
 
 class ChangeRouter(Interest):
@@ -45,7 +49,7 @@ class ChangeRouter(Interest):
         self._subscribers: dict[asyncio.Event, None] = {}
         self._deletions = self._external_commits = self._failovers = self._losses = 0
         self._outdated: set[int] = set()
-        self._is_reloading = False
+        self._is_reloading = self._is_closed = False
         self._served = WorkflowCache(partial(self._names_served, with_callbacks=False))
         self._called_back = WorkflowCache(partial(self._names_served, with_callbacks=True))
         self.on_failover: list[Callable[[], None]] = []
@@ -95,6 +99,23 @@ class ChangeRouter(Interest):
         self._subscribers[event] = None
         self.feed.ensure()
         return lambda: self._subscribers.pop(event, None)
+
+    async def wait_for_last_change(self, run_id: str) -> None:
+        """Wait until the end of a run has reached the callbacks of its start. A read can show that end earlier."""
+        committed = asyncio.Event()
+        unsubscribe = self.subscribe(committed)
+        try:
+            async with asyncio.timeout(_LAST_CHANGE_S):
+                while run_id in self._worker.callbacks.options_by_run and not self._is_closed:
+                    await committed.wait()
+                    committed.clear()
+        except TimeoutError:
+            logging.getLogger("osprotocol").warning(
+                "run %s has ended, but its last callbacks were not called: it was deleted, or the database is slow",
+                run_id,
+            )
+        finally:
+            unsubscribe()
 
     def wake_subscribers(self) -> None:
         """Set the events of all subscribers."""
@@ -206,6 +227,7 @@ class ChangeRouter(Interest):
 
     def close(self) -> None:
         """Wake all subscribers and end all listeners, because the engine has closed."""
+        self._is_closed = True
         self.wake_subscribers()
         for key in self.listeners:
             self.listeners.end(key)

@@ -629,6 +629,8 @@ class EmbeddedEngine:
         return await read_file(self, await self.find_request(request_id), digest)
 
     async def settled(self, run_id: str) -> None:
+        if run_id in self.callbacks.options_by_run:
+            await self.router.wait_for_last_change(run_id)
         await self.callbacks.settled(run_id)
 
     # -------------------------------------------------------------- maintenance
