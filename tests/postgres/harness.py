@@ -137,6 +137,16 @@ class ApartHarness(PostgresHarness):
 
     capabilities = frozenset({CRASH, CLOCK, SEVERAL_CLIENTS})
 
+    async def result(self, execution):
+        """A result waits only for the callbacks of its own process, and here they are all the worker's."""
+        try:
+            return await super().result(execution)
+        finally:
+            engine = self.client.worker._opened if isinstance(self.client, ApartClient) else None
+            if engine is not None and engine.callbacks.may_call and execution.status.is_final:
+                await engine.writer.drain()  # the client may have heard of the commit first
+                await engine.settled(execution.id)
+
     def _client(self, **settings: Any) -> VirtualClient:
         if settings.get("worker") is False:
             return super()._client(**settings)
