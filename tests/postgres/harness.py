@@ -144,8 +144,9 @@ class ApartHarness(PostgresHarness):
         finally:
             engine = self.client.worker._opened if isinstance(self.client, ApartClient) else None
             if engine is not None and engine.callbacks.may_call and execution.status.is_final:
-                await engine.writer.drain()  # the client may have heard of the commit first
-                await engine.settled(execution.id)
+                with contextlib.suppress(EngineClosedError):  # a worker that has closed calls nothing more
+                    await engine.writer.execute(lambda _: None)  # the client may have heard of the last commit first
+                    await engine.settled(execution.id)
 
     def _client(self, **settings: Any) -> VirtualClient:
         if settings.get("worker") is False:
