@@ -2,7 +2,11 @@
 
 import pytest
 
-from tests.engine.views.test_labels import found_and_deleted, searched_without_inherited_names
+from tests.engine.views.test_labels import (
+    found_and_deleted,
+    searched_by_declared_queue,
+    searched_without_inherited_names,
+)
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 
@@ -16,3 +20,7 @@ async def test_a_run_is_found_by_its_labels_until_it_is_deleted(server: Server) 
 
 async def test_a_search_reads_the_title_but_not_the_inherited_names(server: Server) -> None:
     await searched_without_inherited_names(f"{server.url}?schema={new_schema()}")
+
+
+async def test_a_search_reads_the_declared_queue_but_not_its_label(server: Server) -> None:
+    await searched_by_declared_queue(f"{server.url}?schema={new_schema()}")

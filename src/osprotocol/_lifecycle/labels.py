@@ -10,7 +10,7 @@ No other Python code knows these names, but some SQL has to:
 
 - ``runs_view`` on PostgreSQL hides all three, and shows the title as a column.
 - The triggers that fill the table ``labels`` skip the title.
-- The text search, ``mentions`` in each store's `Dialect`, skips the inherited names.
+- The text search, ``mentions`` in each store's `Dialect`, skips the inherited names and the name ``=queue``.
 """
 
 from __future__ import annotations

@@ -53,3 +53,19 @@ async def searched_without_inherited_names(url: str | Path) -> None:
 
 async def test_a_search_reads_the_title_but_not_the_inherited_names(tmp_path: Path) -> None:
     await searched_without_inherited_names(tmp_path / "runs.db")
+
+
+@workflow(name="labels.render", queue="graphics")
+async def render(ctx: Context) -> None: ...
+
+
+async def searched_by_declared_queue(url: str | Path) -> None:
+    """The queue is stored among the labels, under a name that nobody sees."""
+    async with connect(url, worker=False) as client:
+        run = await client.start(render)
+        assert [found.id for found in (await client.runs(text="graphics")).items] == [run.id]
+        assert not (await client.runs(text="queue")).items
+
+
+async def test_a_search_reads_the_declared_queue_but_not_its_label(tmp_path: Path) -> None:
+    await searched_by_declared_queue(tmp_path / "runs.db")
