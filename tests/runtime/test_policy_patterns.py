@@ -5,6 +5,7 @@ import pytest
 from osprotocol import ApprovalConfig, testing, workflow
 from osprotocol.agents import Allow, Ask, Deny, consent
 from osprotocol.agents.policy import rule_for
+from osprotocol.errors import InvalidOptionError
 
 YES, ASK, NO = Allow(), Ask(), Deny("No.")
 ANN, BOB = (Ask(ApprovalConfig(approvers=[name])) for name in ("ann", "bob"))
@@ -76,3 +77,13 @@ async def test_the_log_names_once_a_key_that_does_not_apply_as_written(policy, n
         await execution.result
         lines = [line.message for line in await execution.read_logs() if "policy" in line.message]
     assert all(text in line for text, line in zip(named, lines, strict=True))
+
+
+@pytest.mark.parametrize(("config", "rule"), [(None, ASK), ({"approvers": ["ann"]}, ANN)])
+def test_ask_takes_a_config_as_an_approval_does(config, rule):
+    assert rule_for({"db_*": Ask(config), "*": ASK}, "db_drop", {}) == rule
+
+
+def test_a_question_in_place_of_the_config_says_what_to_write():
+    with pytest.raises(InvalidOptionError, match=r"Ask\(message="):
+        rule_for({"pay": Ask("Pay?")}, "pay", {})

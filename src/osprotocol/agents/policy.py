@@ -37,6 +37,11 @@ class Ask(Rule):
     message: str | None = None
     rest_of_run: bool = False
 
+    def __post_init__(self) -> None:
+        given: object = self.config
+        if given is None or isinstance(given, dict):  # as `ctx.wait_for_approval` takes them
+            object.__setattr__(self, "config", ApprovalConfig._from_dict(given or {}, "Ask.config"))
+
 
 @dataclass(frozen=True, slots=True)
 class Deny(Rule):
@@ -150,7 +155,16 @@ def _warn(text: str) -> None:
 def _checked(rule: object, tool: str) -> Allow | Ask | Deny:
     if not isinstance(rule, Allow | Ask | Deny):
         raise InvalidOptionError("policy", f"must give Allow(), Ask(...) or Deny(...) for {tool!r}, not {rule!r:.60}")
+    if isinstance(rule, Ask):
+        _check_config(rule.config, tool)
     return rule
+
+
+def _check_config(config: object, tool: str) -> None:
+    # `Ask` itself must not raise: a program that never calls this tool works, and would then fail on import.
+    if not isinstance(config, ApprovalConfig):
+        problem = f"must be an ApprovalConfig for {tool!r}, not {config!r:.60}"
+        raise InvalidOptionError("Ask.config", f"{problem}; pass a question as Ask(message=...)")
 
 
 class _Name(str):
