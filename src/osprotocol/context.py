@@ -713,7 +713,11 @@ def current_context() -> Context:
     found = running.get()
     if isinstance(found, OwnCode):
         return found.context
-    raise NoClientError(f"current_context() was called {'outside a workflow' if found is None else 'in a step'}")
+    if found is None:
+        advice = "call it in a workflow, or in code that ctx.host(...) runs"
+        raise NoClientError("current_context() was called outside a workflow")._advising(advice)
+    advice = "use current_step() there, or move the call to the workflow"
+    raise NoClientError("current_context() was called in a step")._advising(advice)
 
 
 def current_step() -> CurrentStep:
@@ -724,5 +728,6 @@ def current_step() -> CurrentStep:
     """
     found = running.get()
     if not isinstance(found, CurrentStep):
-        raise NoClientError("current_step() was called outside a step")
+        advice = "call it in a task, or in a function that ctx.step(...) runs"
+        raise NoClientError("current_step() was called outside a step")._advising(advice)
     return found

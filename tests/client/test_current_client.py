@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import Context, connect, workflow
+from osprotocol import Context, connect, current_context, current_step, workflow
 from osprotocol.errors import NoClientError
 
 
@@ -50,3 +50,23 @@ async def test_a_closed_client_gives_way_to_the_one_around_it(tmp_path: Path) ->
         assert (await outer.get(execution.id)).id == execution.id
     with pytest.raises(NoClientError):
         await number.start(4)
+
+
+@pytest.mark.parametrize(("call", "advice"), [(current_context, "in a workflow"), (current_step, "in a task")])
+def test_a_call_outside_a_run_says_where_it_belongs(call, advice: str) -> None:
+    with pytest.raises(NoClientError, match=f"; call it {advice}"):
+        call()
+
+
+async def test_a_step_that_wants_the_context_is_pointed_to_current_step(tmp_path: Path) -> None:
+    def misplaced() -> None:
+        current_context()
+
+    @workflow(name="current_client.misplaced")
+    async def flow(ctx: Context) -> None:
+        await ctx.step(misplaced)
+
+    async with connect(tmp_path / "runs.db"):
+        execution = await flow.start()
+        await execution.wait()
+        assert "in a step; use current_step()" in execution.snapshot.error.message

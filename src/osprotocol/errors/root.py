@@ -27,7 +27,7 @@ class OSProtocolError(Exception):
     rest: ClassVar[str] = ""
     """Where to find the rest of a truncated message: a template that is filled in with the error's attributes."""
     _verbatim: str = ""
-    """Replaces the text, for a replay that must see the wording of an earlier release."""
+    """Replaces the text, for example in a replay that must see the wording of an earlier release."""
     _addition: str = ""
     """Follows the text, and is never truncated: the price of a remedy, or the run that continues this one."""
 

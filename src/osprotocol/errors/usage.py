@@ -68,6 +68,11 @@ class NoClientError(UsageError):
         super().__init__(reason)
         self.reason = reason
 
+    def _advising(self, advice: str) -> NoClientError:
+        """Return this error with other advice, where a connection would not help."""
+        self._verbatim = f"{self.reason}; {advice}"
+        return self
+
 
 class BlockingCallError(NoClientError):
     """A call that blocks its thread was made in workflow code, or on an event loop that it needs."""

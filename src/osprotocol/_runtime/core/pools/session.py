@@ -177,7 +177,8 @@ def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
 def _callback_url(receiver: _Receiver | None, name: str) -> tuple[str | None, object]:
     try:
         if receiver is None:
-            raise NoClientError("callback_url() was called after its step had ended")
+            advice = "call it before the step returns"
+            raise NoClientError("callback_url() was called after its step had ended")._advising(advice)
         return receiver.step.callback_url(name), None
     except (OSProtocolError, TimeoutError) as error:
         return None, pack_error(error)
