@@ -62,3 +62,13 @@ async def test_a_token_for_one_workflow_does_not_learn_the_steps_of_a_child_from
         async with made.http("limited") as http:
             events = (await http.get(f"/api/v1/runs/{run.id}/events")).text
         assert ("saga.thread-abandoned" in events, "payroll" in events) == (True, False)
+
+
+@pytest.mark.parametrize(("ending", "has_retry"), [("retry", True), ("skip", False), ("forced cancel", False)])
+async def test_retry_is_offered_only_after_a_full_rollback(ending, has_retry):
+    async with world() as made:
+        run, request = await asking(made)
+        await (run.cancel(graceful=False) if ending == "forced cancel" else request.respond(ending))
+        await run.wait()
+        _, page = await opened(made, "operator", f"/runs/{run.id}")
+        assert (f"/runs/{run.id}/retry" in page, "This run cannot be retried" in page) == (has_retry, not has_retry)

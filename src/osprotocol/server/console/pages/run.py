@@ -81,6 +81,7 @@ async def _page(
         chapter_began=timeline.created_at,
         chapter_page=(run.chapter_event - 1) // EVENTS_PER_PAGE + 1,
         is_paused=is_paused(run),
+        has_incomplete_saga=timeline.has_incomplete_saga,
         may_steer=here.who.may(Permission.STEER),
         can_start=here.who.may(Permission.START) and run.workflow in here.engine._catalog().names,
         answerable=mine,

@@ -26,7 +26,7 @@ class Failure:
         bar: the step or child run that failed the run; None if the workflow's own code raised.
         done: the number of completed steps, which a retry does not run again; 0 if it is unknown.
         line: where the exception was raised, if known.
-        saga_note: what a rollback means for a retry; empty without one.
+        saga_note: what a rollback means for a retry; empty without a complete one.
     """
 
     error: str
@@ -72,10 +72,10 @@ def _is_kept_step(bar: Bar) -> bool:
 
 
 def _saga_note(timeline: Timeline) -> str:
-    undos = [bar for bar in timeline.bars if bar.is_undo]
-    if any(bar.outcome == "skipped" for bar in undos):
-        return "An undo was skipped, so its saga cannot be retried."
-    return f"{_prices.RETRY_SAGA.capitalize()}." if undos else ""
+    if timeline.has_incomplete_saga:
+        return ""
+    has_undos = any(bar.is_undo for bar in timeline.bars)
+    return f"{_prices.RETRY_SAGA.capitalize()}." if has_undos else ""
 
 
 def _error_in(data: Any, default: ErrorInfo) -> ErrorInfo:

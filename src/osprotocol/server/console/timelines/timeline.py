@@ -231,6 +231,11 @@ class Timeline:
         """The current pause, if any."""
         return self.pauses[-1] if self.pauses and self.pauses[-1].ended_at is None else None
 
+    @property
+    def has_incomplete_saga(self) -> bool:
+        """Whether a saga has neither completed nor fully rolled back. A run that has ended so has no retry."""
+        return self._undos.has_incomplete_saga
+
     # ---------------------------------------------------------- applying events
 
     def _apply(self, event: Event | EventHead) -> None:
