@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from datetime import UTC, datetime
 from pathlib import Path
@@ -12,6 +13,7 @@ import apsw
 from osprotocol import Client, Context, current_step, step, workflow
 from osprotocol.connect import connect_hooked
 from tests.lab.crowd import append
+from tests.lab.product.measuring import resident_mb
 
 _STEPS = 16
 """So many that a parked run has twenty events."""
@@ -57,10 +59,7 @@ async def quick(ctx: Context) -> int:
 
 def rss_mb() -> float:
     """The memory that this process holds now."""
-    for line in Path("/proc/self/status").read_text(encoding="ascii").splitlines():
-        if line.startswith("VmRSS:"):
-            return int(line.split()[1]) / 1_000
-    return 0.0
+    return resident_mb(os.getpid())
 
 
 def fill(folder: str, kind: str, runs: int, until: float) -> None:

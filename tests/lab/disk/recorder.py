@@ -104,8 +104,10 @@ class Recorder:
 
     def synced(self, descriptor: int) -> None:
         """A descriptor was synced past SQLite: a folder's, or a file's."""
-        path = os.readlink(f"/proc/self/fd/{descriptor}")
-        if Path(path) == self.root:
+        path = self._path_of(descriptor)
+        if path is None:
+            return
+        if path == self.root:
             self.add("sync folder", name="")
             return
         name = self.name_of(path)
@@ -113,6 +115,15 @@ class Recorder:
             self.add("sync folder", name=name)
         elif name is not None and name in self._files:
             self.add("sync", self._files[name])
+
+    def _path_of(self, descriptor: int) -> Path | None:
+        """The root, or the path below it, that a descriptor has open; None for what is elsewhere."""
+        opened = os.fstat(descriptor)
+        for path in (self.root, *self.root.rglob("*")):
+            with contextlib.suppress(FileNotFoundError):  # another thread may have deleted it
+                if os.path.samestat(opened, path.lstat()):
+                    return path
+        return None
 
     # ------------------------------------------------------------------ recording
 

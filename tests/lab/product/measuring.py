@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import math
 import os
+import subprocess
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 _DAY_S = 86_400.0
 _PAGE = os.sysconf("SC_PAGE_SIZE")
+_HAS_PROC = sys.platform == "linux"
+"""Elsewhere, the ``ps`` and ``lsof`` of macOS measure a process."""
 
 
 @dataclass(frozen=True)
@@ -25,13 +29,35 @@ class Sample:
 
 def sample(at: float, pid: int, database: Path) -> Sample:
     """Look at a process and at the log of its database."""
-    process = Path(f"/proc/{pid}")
-    resident = int((process / "statm").read_text().split()[1]) * _PAGE
-    status = (process / "status").read_text()
-    threads = next(int(line.split()[1]) for line in status.splitlines() if line.startswith("Threads:"))
     wal = database.with_name(f"{database.name}-wal")
     size = wal.stat().st_size if wal.exists() else 0
-    return Sample(at, resident / 1e6, len(list((process / "fd").iterdir())), threads, size / 1e6)
+    return Sample(at, resident_mb(pid), _count_descriptors(pid), _count_threads(pid), size / 1e6)
+
+
+def resident_mb(pid: int) -> float:
+    """The memory that a process holds now."""
+    if _HAS_PROC:
+        return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * _PAGE / 1e6
+    [kibibytes] = _lines_of("ps", "-o", "rss=", "-p", str(pid))
+    return int(kibibytes) * 1_024 / 1e6
+
+
+def _count_descriptors(pid: int) -> int:
+    if _HAS_PROC:
+        return len(list(Path(f"/proc/{pid}/fd").iterdir()))
+    # A descriptor is "f" and its number. Mapped files and the working directory have a word instead.
+    return sum(line.removeprefix("f").isdigit() for line in _lines_of("lsof", "-nP", "-Ff", "-p", str(pid)))
+
+
+def _count_threads(pid: int) -> int:
+    if _HAS_PROC:
+        return len(list(Path(f"/proc/{pid}/task").iterdir()))
+    _header, *threads = _lines_of("ps", "-M", "-p", str(pid))
+    return len(threads)
+
+
+def _lines_of(*command: str) -> list[str]:
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
 
 
 @dataclass(frozen=True)
