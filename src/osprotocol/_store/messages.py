@@ -143,11 +143,11 @@ def answer_call(transaction: Transaction, key: int, name: str, number: int, answ
 
 
 def withdraw_call(transaction: Transaction, key: int, name: str, number: int) -> bool:
-    """Withdraw a call unless the run or a retry of it has it, and return whether it is gone. Its id is free again."""
+    """Withdraw a call unless the run or a retry has received it. Return whether it is gone, which frees its id."""
     state = transaction.state(key)
     transaction.lock(topic_of(name + calls.SUFFIX, state.root_of_keys))
     runs = {key, *transaction.keys("runs_from_or_of_seed", state.seed)}
-    if any(transaction.rows("find_taken", run, number) for run in runs):
+    if any(_has_received(transaction, run, number) for run in runs):
         return False
     transaction.execute("withdraw_message", number)
     transaction.release_holders([-number])
@@ -155,6 +155,16 @@ def withdraw_call(transaction: Transaction, key: int, name: str, number: int) ->
         note = calls.answer_text(number, "withdrawn")
         transaction.apply(key, c.Note(calls.ANSWERED, note, name=name))  # another caller may wait with the same id
     return True
+
+
+def _has_received(transaction: Transaction, key: int, number: int) -> bool:
+    """Return whether a run has a call, or had it in a failed attempt, which may have acted on it."""
+    transaction.expect("messages_read_since", key, number)
+    if transaction.rows("find_taken", key, number):
+        return True
+    # A retry puts back the messages of the waits that it repeats. Then only the journal shows that they were read.
+    outcomes = transaction.rows("messages_read_since", key, number)
+    return any(decode(outcome).get("message") == number for (outcome,) in outcomes)
 
 
 def _is_repetition(transaction: Transaction, state: RunState, message: Message) -> bool:

@@ -205,6 +205,25 @@ async def a_caller_waits_through_an_automatic_retry(h):
 
 
 @scenario(8)
+async def a_call_stays_read_when_its_attempt_fails(h):
+    """A failed attempt may have acted on a call, so it counts as read even if the retry never reads it."""
+    shaky = Shaky(h, 1)
+
+    @h.workflow
+    async def flow(ctx):
+        async with ctx.saga():
+            try:
+                await ctx.step(shaky.step)
+            except Exception:
+                await ctx.wait_for_call("work")
+                raise
+
+    execution = await h.start(flow, options=RunOptions(retry=Retry(attempts=1, delay_ms=0)))
+    unread, read = _call(execution, "other"), _call(execution, "work")
+    assert (await _failure(unread), await _failure(read)) == (("ended", False), ("ended", True))
+
+
+@scenario(8)
 async def the_first_answer_outlasts_a_retry(h):
     """A retry that answers differently cannot change what the caller was told, and says so."""
     shaky = Shaky(h, 1)

@@ -521,6 +521,11 @@ SELECT key, answer, event FROM messages WHERE sent_as IN (?1, ?2) AND topic || '
 -- name: find_taken
 SELECT message FROM taken WHERE run = ? AND message = ?;
 
+-- What the waits of a run have returned to its code since a message was sent.
+-- name: messages_read_since
+SELECT value FROM journal WHERE run = ?1 AND id + 0 > (SELECT event FROM messages WHERE key = ?2)
+AND type = 'request.completed' AND name = 'message';
+
 -- The newest event before a number, for each name of a run's state. It jumps from one name to the next.
 -- name: published_events
 WITH RECURSIVE newest(number) AS (
