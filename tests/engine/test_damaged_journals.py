@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, RunStatus, connect, step, workflow
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._store.transaction import Transaction
+from osprotocol._sqlite.transaction import SqliteTransaction
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import CorruptDatabaseError, StoreError
@@ -259,7 +259,7 @@ async def test_damage_where_due_runs_are_looked_up_is_no_runs_own(
             raise CorruptDatabaseError("runs", "an index is damaged")
 
         with monkeypatch.context() as patched:
-            patched.setattr(Transaction, "keys", refuse)
+            patched.setattr(SqliteTransaction, "rows", refuse)
             timers.sweep()
             while timers._sweeping:  # noqa: ASYNC110 - no event tells it
                 await asyncio.sleep(0.001)

@@ -78,7 +78,7 @@ async def test_a_schedule_whose_run_the_database_rejects_stops_nothing_else(faul
 async def test_a_write_that_nobody_awaits_logs_its_error(faults: Faults) -> None:
     async with testing.connect(autojump=False, always_park=True) as client:
         run = await sleeps.start(5)
-        faults.inject(Transaction, "keys", lambda _, query, *rest: query == "due_runs")
+        faults.inject(SqliteTransaction, "rows", lambda _, query, *rest: query == "due_runs")
         await client.clock.advance(9)
         assert faults.logged == 1
         faults.heal()

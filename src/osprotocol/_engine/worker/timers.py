@@ -11,6 +11,8 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cleanup_problem
+from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.state import RunState
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol.errors import CorruptDatabaseError
 
@@ -24,8 +26,19 @@ class _Due(NamedTuple):
     """The runs that a sweep handles, and when the next stored timer, expiry and deletion are due."""
 
     keys: list[int]
+    event_by_key: dict[int, int]
+    """The last event of each run with a due timer that the sweep handles, or skips as undecided."""
     timer_at: int | None
     expires_at: int | None
+    delete_at: int | None
+
+
+class _Swept(NamedTuple):
+    """This worker's runs in a batch, the runs that the next batch skips, and when to sweep and to delete next."""
+
+    ours: list[int]
+    undecided_event_by_key: dict[int, int]
+    sweep_at: int | None
     delete_at: int | None
 
 
@@ -33,6 +46,9 @@ class DueTimers:
     """One timer for the whole database, set to the earliest due instant.
 
     Its items are runs, by key, and schedules, by name. An item that fails is postponed.
+
+    A timeout stays due until the run's worker decides on it, and that worker may be slow or frozen. The batches that
+    follow a full one skip such undecided runs while they are unchanged, or they would never reach the later timers.
     """
 
     def __init__(self, worker: Worker, on_deleted: Callable[[], None]) -> None:
@@ -50,6 +66,7 @@ class DueTimers:
         self._at_once = _DUE_AT_ONCE
         self._items: list[int | str] = []
         self._retry_at_by_item: dict[int | str, int] = {}
+        self._undecided_event_by_key: dict[int, int] = {}
         self._rejections: tuple[type[Exception], ...] = ()
 
     def note(self, due: int | None) -> None:
@@ -74,8 +91,8 @@ class DueTimers:
         self._sweeping, self._when, self._noted, self._items = True, None, None, []
         self._writer.put(FunctionOperation(self._do_due, self._done))
 
-    def _do_due(self, transaction: Transaction) -> tuple[list[int], int | None, int | None]:
-        """Fire timers and schedules. Return this worker's runs among them, and when to sweep and to delete next."""
+    def _do_due(self, transaction: Transaction) -> _Swept:
+        """Fire a batch of timers and schedules."""
         now = transaction.now
         self._items = []
         self._rejections = transaction.rejections
@@ -88,26 +105,32 @@ class DueTimers:
         tick_at = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
 
         upcoming += [tick_at, *self._retry_at_by_item.values()]
+        undecided = {}
         if len(self._items) >= self._at_once:
             upcoming.append(now)  # more may be due
-        elif due.keys:
+            undecided = _unchanged(transaction, due.event_by_key)
+        elif due.keys or self._undecided_event_by_key:
             upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
         sweep_at = min((at for at in upcoming if at is not None), default=None)
-        return ours, sweep_at, due.delete_at
+        return _Swept(ours, undecided, sweep_at, due.delete_at)
 
     def _find_due(self, transaction: Transaction) -> _Due:
-        """Find a batch of runs with a due timer or expiry, except those that are postponed."""
+        """Find a batch of runs with a due timer or expiry, except those that are postponed or undecided."""
         now = transaction.now
         postponed = self._retry_at_by_item
-        most = self._at_once + len(postponed)
-        found = transaction.keys("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, most)
+        most = self._at_once + len(postponed) + len(self._undecided_event_by_key)
+        rows = transaction.rows("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, most)
+        skipped = {key for key, _ in self._undecided_event_by_key.items() & rows}
+        found = [key for key, _ in rows if key not in skipped]
         [(timer_at, expires_at, delete_at)] = transaction.rows("next_due", now)
         if expires_at is not None and expires_at <= now:
             expiring = transaction.rows("expiring_runs", now, most)
             found += [key for key, at in expiring if at <= now]
             expires_at = next((at for _, at in expiring if at > now), None)
-        keys = [key for key in found if key not in postponed]
-        return _Due(keys[: self._at_once], timer_at, expires_at, delete_at)
+        keys = [key for key in found if key not in postponed][: self._at_once]
+        reached = skipped.union(keys)
+        event_by_key = {key: event for key, event in rows if key in reached}
+        return _Due(keys, event_by_key, timer_at, expires_at, delete_at)
 
     def _further_timers(self, transaction: Transaction) -> list[int]:
         """Return the instants that ``next_due`` misses: timers set in this commit, and those left to a run's worker."""
@@ -135,6 +158,8 @@ class DueTimers:
             is_ours = state.owner == self._worker.key
             if not is_ours and state.owner and state.cancel_deadline and not liveness.is_surely_alive(state.owner):
                 return False, _OTHERS_DUE_US  # if its worker has died, the next one does the cleanup
+            if _is_left_to_its_worker(state, transaction.now):
+                return is_ours, 0  # a write would announce the due timer again, and start the next sweep at once
             after = transaction.apply(key, c.TimerDue()).state
             if state.cancel_deadline and cleanup_problem(after):
                 cleanups.report_unfinished(transaction, [after])
@@ -159,12 +184,13 @@ class DueTimers:
                 self._arm(self._clock.now() + US_PER_S)
             return
         self._at_once = min(2 * self._at_once, _DUE_AT_ONCE)
-        ours, upcoming, delete_at = operation.result
-        for key in ours:
+        swept: _Swept = operation.result
+        self._undecided_event_by_key = swept.undecided_event_by_key
+        for key in swept.ours:
             self._worker.on_timer_due(key)
-        self.note(upcoming)
-        if delete_at is not None and not self._is_deleting:
-            self._delete_at(max(delete_at, self._delete_from))
+        self.note(swept.sweep_at)
+        if swept.delete_at is not None and not self._is_deleting:
+            self._delete_at(max(swept.delete_at, self._delete_from))
 
     def _delete_at(self, when: int) -> None:
         """Delete a batch of runs whose ``keep`` has passed: in an operation of its own, which cannot fail a sweep."""
@@ -200,3 +226,17 @@ class DueTimers:
         self._stopped = True
         if self._timer is not None:
             self._timer.cancel()
+
+
+def _is_left_to_its_worker(state: RunState, now: int) -> bool:
+    """Return whether all that is due of a run is a timeout, on which only its worker decides."""
+    if state.owner is None:
+        return False
+    decision = decide(state, c.TimerDue(), now)
+    return not decision.events and decision.state.due_at == state.due_at
+
+
+def _unchanged(transaction: Transaction, event_by_key: dict[int, int]) -> dict[int, int]:
+    """Return the entries of the runs that a transaction has not changed."""
+    changed = {state.key for state in transaction.states()}
+    return {key: event for key, event in event_by_key.items() if key not in changed}

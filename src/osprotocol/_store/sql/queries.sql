@@ -76,7 +76,7 @@ SELECT workflow || '', queue, count(*) FROM runs
 WHERE /* indexed */ (ended_at IS NULL) AND queue IS NOT NULL AND status <> 'awaiting' GROUP BY 1, 2;
 
 -- name: due_runs
-SELECT key FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
+SELECT key, event FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
 
 -- The next timer, and the first expiry and deletion, which may be past.
 -- name: next_due

@@ -44,8 +44,6 @@ def _drop_hosted_cleanups(program: list[Work], *, is_hosted: bool = False) -> No
 class Rollbacks(Crossing):
     """A crossing of `ctx.saga` with a few other features."""
 
-    _small_batches = ()
-
     def __init__(self, number: int) -> None:
         super().__init__(f"rollbacks {number}", _features_of(number))
 

@@ -51,8 +51,6 @@ def _callback(*args: object) -> None:
 class Crossing:
     """A world that may use some features. All of its clocks are right."""
 
-    _small_batches: tuple[str, ...] = _BATCHES
-
     def __init__(self, seed: str, features: frozenset[str]) -> None:
         self.world = world = World(seed)
         self._chance = world.chance
@@ -71,7 +69,7 @@ class Crossing:
         world = self.world
         for registry in (known_workflows(), start_hooks, step_hooks):
             self._patches.enter_context(mock.patch.dict(registry, clear=True))
-        for name in self._small_batches:
+        for name in _BATCHES:
             self._patches.enter_context(mock.patch(f"osprotocol.{name}", self._chance.choice((1, 1, 2, 3))))
         self._patches.enter_context(
             mock.patch("osprotocol._runtime.core.pools.threads.step_threads", partial(min, _THREADS))
