@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import importlib.util
 import os
@@ -14,7 +15,7 @@ from typing import Any
 import apsw
 import pytest
 
-from osprotocol import Context, Limit, RunOptions, Workflow, testing
+from osprotocol import Context, Limit, RunOptions, Workflow, testing, workflow
 from osprotocol._engine.runs import admission
 from osprotocol._engine.worker import deployed_limits
 from osprotocol.workflow import known_workflows, register
@@ -111,6 +112,39 @@ async def test_runs_of_a_release_follow_in_the_line_of_their_workflow(
     define(Limit(5))
     async with testing.connect(path=path, seed=1) as client:
         assert await begun(client) == expected
+
+
+_RATE = Limit(starts=9, per=60)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "outlasts_child"),
+    [(_RATE, Limit(1), True), (Limit(1), _RATE, False), (Limit(1), None, False)],
+    ids=["rate to slots", "slots to rate", "removed"],
+)
+async def test_a_cancelled_run_keeps_a_slot_for_its_stopped_work_under_the_deployed_limit(
+    tmp_path: Path, old: Limit, new: Limit | None, outlasts_child: bool
+) -> None:
+    @workflow(name=f"{NAME}-child")
+    async def child(ctx: Context) -> None:
+        try:
+            await ctx.wait_for_message("go")
+        except asyncio.CancelledError:
+            await ctx.sleep(5)
+            raise
+
+    async def parent(ctx: Context) -> None:
+        await ctx.run(child)
+
+    async with testing.connect(path=tmp_path / "runs.db") as client:
+        run = await client.start(workflow(name=NAME, limit=old)(parent))
+        await client.clock.settle()
+    workflow(name=NAME, limit=new)(parent)
+    async with testing.connect(path=tmp_path / "runs.db", seed=1) as client:
+        await client.clock.settle()
+        await (await client.get(run.id)).cancel()
+        await client.clock.settle()
+        assert (await client.get(run.id)).snapshot.cancelling == outlasts_child
 
 
 _PROGRAM = """

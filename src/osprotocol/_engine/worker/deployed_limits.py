@@ -2,7 +2,7 @@
 
 Each worker lists its limits in its row. The newest code among the living workers decides, and code is as old as the
 first worker that had it, so an old worker that restarts changes nothing. The result is a setting, which every process
-reads when it admits runs. Runs are rewritten only if they move to another queue.
+reads when it admits runs. Runs are rewritten only if they move to another queue, or gain or lose a slot while running.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from osprotocol._store.reader import input_in, read_input
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode_or, encode
-from osprotocol.errors import RunNotFoundError
+from osprotocol.errors import CorruptDatabaseError, RunNotFoundError
 from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import Workflow, known_workflows
 
@@ -126,12 +126,24 @@ def _move_some(
 ) -> int | None:
     """Move a batch of unfinished runs to the queues of their workflow's limit. Returns the key to continue after."""
     rows = transaction.rows("limits_of_unfinished", after, int(has_begun), _AT_ONCE)
-    names = workflows.keys() & {name for _, name, _ in rows}
-    sources = {name: declared(workflows[name]).source for name in names if _is_deployed(transaction, workflows[name])}
-    for key, name, stored in rows:
-        if name in sources and stored not in (sources[name], OWN_LIMIT):
-            _move(transaction, workflows[name], key)
-    return max(key for key, _, _ in rows) if len(rows) == _AT_ONCE else None
+    names = workflows.keys() & {name for _, name, *_ in rows}
+    limit_by_name = {name: declared(workflows[name]) for name in names if _is_deployed(transaction, workflows[name])}
+    for key, name, source, policy in rows:
+        limit = limit_by_name.get(name)
+        if limit is None or source == OWN_LIMIT:
+            continue
+        needs_quota = has_begun and _gains_or_loses_slot(policy, limit.quota)
+        if source != limit.source or needs_quota:
+            _move(transaction, workflows[name], key, for_quota=needs_quota)
+    return max(key for key, *_ in rows) if len(rows) == _AT_ONCE else None
+
+
+def _gains_or_loses_slot(policy: str, deployed: Quota) -> bool:
+    """Return whether only one of the quotas has slots. A run's own says if it keeps one for its stopped work."""
+    try:
+        return (parse_policy(policy).quota.runs is None) != (deployed.runs is None)
+    except CorruptDatabaseError:
+        return True  # `_move` reports the damage, and the other runs continue
 
 
 def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: str) -> str | None:

@@ -99,5 +99,5 @@ ORDER BY line LIMIT ?;
 SELECT DISTINCT line FROM runs WHERE line > ? AND /* indexed */ (placed_at IS NULL) AND ended_at IS NULL ORDER BY line LIMIT ?;
 
 -- name: limits_of_unfinished
-SELECT key, workflow, limit_source FROM runs WHERE ended_at IS NULL AND key > ?
+SELECT key, workflow, limit_source, policy FROM runs WHERE ended_at IS NULL AND key > ?
 AND CASE WHEN attempt > 0 THEN 1 ELSE 0 END = ? ORDER BY key LIMIT ?;
