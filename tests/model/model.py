@@ -333,14 +333,18 @@ class World:
                 raise UndecidedError
             run.status, run.cleanup_until = "cancelling", self.now + CLEANUP_S * (run.doing == "wait")
             if run.doing == "await":
-                if run.parent is not None or self.rule_of(run).runs is not None:  # another run waits for its end
-                    run.cleanup_until = self.now + GRACE_S
+                run.cleanup_until = self.now + GRACE_S
                 self.cancel(self.child_of(run).name)
         elif run.status in ("delayed", "queued", "admitted"):
             self.end(name, "cancelled")
 
     def has_cleaned_up(self, run: Run) -> bool:
-        return run.cleanup_until <= self.now or (run.doing == "await" and not self.child_of(run).is_active)
+        return run.cleanup_until <= self.now or (run.doing == "await" and not self.must_outlast_child(run))
+
+    def must_outlast_child(self, run: Run) -> bool:
+        """A cancelled run waits for its child only while another run may wait for its end. A deploy can change that."""
+        is_awaited = run.parent is not None or self.rule_of(run).runs is not None
+        return is_awaited and self.child_of(run).is_active
 
     def end(self, name: Name, status: str) -> None:
         run = self.find(name)
