@@ -1,0 +1,236 @@
+"""`System` on Linux and macOS. Modules that Windows lacks, or that are slow to load, are imported where needed."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import re
+import select
+import shlex
+import signal
+import stat
+import sys
+from collections.abc import Mapping, Sequence
+from functools import cache
+from pathlib import Path
+
+from osprotocol._foundation.systems.interface import Access, Supervised
+
+OPEN_FILES_TOOL = "'lsof'"
+NEEDS_REUSEADDR = True
+CAN_WAIT_FOR_LOCKS = True
+FILES_MAY_BE_BUSY = False
+STOPPED_EXIT_CODES: tuple[int, ...] = (-signal.SIGTERM, 128 + signal.SIGTERM)
+"""The second is the exit code of a shell whose command was terminated."""
+
+_OPEN_MAX = 10_240
+"""Of macOS, which may report no limit on open files, but rejects one above this."""
+_MOUNT_TIMEOUT_S = 5
+_READ_BYTES = 4_096
+
+_log = logging.getLogger("osprotocol")
+
+# ---------------------------------------------------------------------- users and permissions
+
+
+def user_name() -> str:
+    return name_of_user(os.getuid())
+
+
+def name_of_user(uid: int) -> str:
+    """The name of a user of this machine; the number where it has none."""
+    import pwd
+
+    try:
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:
+        return str(uid)
+
+
+def why_untrusted(place: Path) -> str | None:
+    trusted = {os.geteuid()}
+    if os.geteuid() == 0:
+        # Who works as root with sudo controls what root does here anyway, so that person's files are root's own. Git
+        # does the same since CVE-2022-24765.
+        with contextlib.suppress(ValueError):
+            trusted.add(int(os.environ.get("SUDO_UID", "")))
+    found = place.stat()
+    if found.st_uid not in trusted:
+        return f"{place} belongs to {name_of_user(found.st_uid)}"
+    if found.st_mode & stat.S_IWOTH:
+        return f"all users can write to {place}"
+    return None
+
+
+def access_to(file: Path) -> Access:
+    mode, folder_mode = stat.S_IMODE(file.stat().st_mode), file.resolve().parent.stat().st_mode
+    is_open_to_group = mode & stat.S_IRWXG and folder_mode & stat.S_IXGRP
+    return Access(
+        permissions=f"mode {mode:04o}",
+        is_private=not mode & (stat.S_IRWXG | stat.S_IRWXO),
+        is_open_to_all=bool(mode & stat.S_IRWXO and folder_mode & stat.S_IXOTH),
+        others="users of its group" if is_open_to_group else None,
+        remedy=f"chmod 600 {quote(str(file))}",
+    )
+
+
+def create_private_file(file: Path) -> None:
+    file.touch(mode=0o600, exist_ok=False)
+
+
+def create_private_folder(folder: Path) -> None:
+    folder.mkdir(mode=0o700)
+
+
+def share_like(original: Path, copy: Path) -> None:
+    found = original.stat()
+    mode = stat.S_IMODE(found.st_mode)
+    try:
+        os.chown(copy, found.st_uid if os.geteuid() == 0 else -1, found.st_gid)
+    except PermissionError:
+        mode &= ~stat.S_IRWXG  # those rights were given to another group
+    copy.chmod(mode)
+
+
+def protect_like(database: Path, companions: Sequence[Path]) -> None:
+    """SQLite gives them the database's mode."""
+
+
+# ---------------------------------------------------------------------- files
+
+
+def path_in_url(text: str) -> str:
+    return text
+
+
+def filesystem_of(path: Path) -> str | None:
+    real = os.path.realpath(path)
+    mounts = _linux_mounts() if sys.platform == "linux" else _bsd_mounts(os.stat(real).st_dev)
+    best, kind = "", None
+    for mount, mount_kind in mounts:
+        prefix = mount.rstrip("/") + "/"
+        if (real + "/").startswith(prefix) and len(prefix) >= len(best):
+            best, kind = prefix, mount_kind
+    return kind
+
+
+def _linux_mounts() -> list[tuple[str, str]]:
+    """Return the folder and the type of each mount."""
+    try:
+        lines = Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines()
+    except OSError:
+        return []
+    halves = [line.split(" - ", 1) for line in lines if " - " in line]
+    return [(mount.split()[4].replace("\\040", " "), source.split()[0]) for mount, source in halves]
+
+
+@cache
+def _bsd_mounts(device: int) -> list[tuple[str, str]]:
+    """Return the folder and the type of each mount. That takes a program, so it is read anew only for a new device."""
+    import subprocess
+
+    try:
+        listed = subprocess.run(["/sbin/mount"], capture_output=True, check=True, timeout=_MOUNT_TIMEOUT_S).stdout
+    except (OSError, subprocess.SubprocessError) as error:  # any unreachable share can hold it up
+        _log.warning("cannot tell whether the database is on a local disk, as it must be: %s", error)
+        return []
+    # Each line is SOURCE on FOLDER (TYPE) or SOURCE on FOLDER (TYPE, OPTIONS). The folder may have parentheses too.
+    return re.findall(r"^.*? on (/.*) \(([^,()\n]+)[^(\n]*\)$", os.fsdecode(listed), re.MULTILINE)
+
+
+def is_device_name(name: str) -> bool:
+    return False
+
+
+def has_record_lock(file: Path) -> bool:
+    import fcntl
+
+    with file.open("r+b") as opened:
+        try:
+            fcntl.lockf(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError:
+            return True
+    return False
+
+
+def sync_folder(folder: Path) -> None:
+    with contextlib.suppress(OSError):  # some file systems cannot; SQLite takes it like that as well
+        descriptor = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+
+# ---------------------------------------------------------------------- this process
+
+
+def finer_clock() -> None:
+    return None
+
+
+def descriptor_limit() -> int | None:
+    import resource
+
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return None if soft == resource.RLIM_INFINITY else soft
+
+
+def raise_descriptor_limit(wanted: int) -> None:
+    import resource
+
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    allowed = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
+    for limit in (allowed, min(allowed, _OPEN_MAX)):
+        if soft == resource.RLIM_INFINITY or soft >= limit:
+            return
+        with contextlib.suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+            return
+    _log.info("could not raise the limit of %d open files", soft)
+
+
+def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
+    import subprocess
+
+    process = subprocess.Popen(command, env=environment)
+    return Supervised(process, process.terminate)
+
+
+def heed_supervisor() -> None:
+    """The system delivers its signal."""
+
+
+# ---------------------------------------------------------------------- the terminal
+
+
+def quote(argument: str) -> str:
+    return shlex.quote(argument)
+
+
+async def read_input(descriptor: int) -> bytes:
+    import asyncio
+
+    loop, is_ready = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(descriptor, is_ready.set)
+    try:
+        await is_ready.wait()
+    finally:
+        loop.remove_reader(descriptor)
+    return os.read(descriptor, _READ_BYTES)
+
+
+def discard_input() -> None:
+    import termios
+
+    with contextlib.suppress(termios.error):
+        termios.tcflush(sys.stdin.fileno(), termios.TCIFLUSH)
+
+
+def can_write_at_once(descriptor: int) -> bool:
+    return bool(select.select([], [descriptor], [], 0)[1])
+
+
+def is_broken_pipe(error: OSError) -> bool:
+    return isinstance(error, BrokenPipeError)

@@ -1,0 +1,332 @@
+"""The calls of the Windows API that Python does not wrap. Names in capitals are Microsoft's.
+
+They use ctypes, so that a client of a server needs no compiled package for them. A failure raises `OSError`.
+"""
+
+from __future__ import annotations
+
+import ctypes
+from collections.abc import Iterator
+from contextlib import contextmanager
+from ctypes import byref, c_int, c_size_t, c_uint8, c_uint16, c_uint32, c_uint64, c_void_p, c_wchar_p
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from typing import Any, NamedTuple
+
+_windows_ctypes: Any = ctypes  # for the names that it has only on Windows
+_BOOL, _DWORD, _HANDLE, _POINTER, _TEXT = c_int, c_uint32, c_void_p, c_void_p, c_wchar_p
+_SIGNATURES_BY_LIBRARY: dict[str, dict[str, tuple[Any, ...]]] = {
+    "kernel32": {
+        "CloseHandle": (_BOOL, _HANDLE),
+        "CreateDirectoryW": (_BOOL, _TEXT, _POINTER),
+        "CreateFileW": (_HANDLE, _TEXT, _DWORD, _DWORD, _POINTER, _DWORD, _DWORD, _HANDLE),
+        "CreateMutexW": (_HANDLE, _POINTER, _BOOL, _TEXT),
+        "FlushConsoleInputBuffer": (_BOOL, _HANDLE),
+        "GetConsoleMode": (_BOOL, _HANDLE, _POINTER),
+        "GetCurrentProcess": (_HANDLE,),
+        "GetDriveTypeW": (_DWORD, _TEXT),
+        "GetNumberOfConsoleInputEvents": (_BOOL, _HANDLE, _POINTER),
+        "GetSystemTimePreciseAsFileTime": (None, _POINTER),
+        "LocalFree": (_POINTER, _POINTER),
+        "LockFileEx": (_BOOL, _HANDLE, _DWORD, _DWORD, _DWORD, _DWORD, _POINTER),
+        "ReadConsoleInputW": (_BOOL, _HANDLE, _POINTER, _DWORD, _POINTER),
+        "ReleaseMutex": (_BOOL, _HANDLE),
+        "UnlockFileEx": (_BOOL, _HANDLE, _DWORD, _DWORD, _DWORD, _POINTER),
+        "WaitForSingleObject": (_DWORD, _HANDLE, _DWORD),
+    },
+    "advapi32": {
+        "ConvertSidToStringSidW": (_BOOL, _POINTER, _POINTER),
+        "ConvertStringSecurityDescriptorToSecurityDescriptorW": (_BOOL, _TEXT, _DWORD, _POINTER, _POINTER),
+        "ConvertStringSidToSidW": (_BOOL, _TEXT, _POINTER),
+        "GetAce": (_BOOL, _POINTER, _DWORD, _POINTER),
+        "GetNamedSecurityInfoW": (_DWORD, _TEXT, c_int, _DWORD, _POINTER, _POINTER, _POINTER, _POINTER, _POINTER),
+        "GetTokenInformation": (_BOOL, _HANDLE, c_int, _POINTER, _DWORD, _POINTER),
+        "GetUserNameW": (_BOOL, _TEXT, _POINTER),
+        "LookupAccountSidW": (_BOOL, _TEXT, _POINTER, _TEXT, _POINTER, _TEXT, _POINTER, _POINTER),
+        "OpenProcessToken": (_BOOL, _HANDLE, _DWORD, _POINTER),
+        "SetFileSecurityW": (_BOOL, _TEXT, _DWORD, _POINTER),
+    },
+}
+"""The type of each function's result, then those of its arguments."""
+
+_NAME_CHARACTERS = 257
+"""Enough for the name of an account or a domain, with its NUL."""
+
+
+@cache
+def _function(name: str) -> Any:
+    [library] = [library for library, signatures in _SIGNATURES_BY_LIBRARY.items() if name in signatures]
+    # Not `ctypes.windll`, whose declarations the whole process shares.
+    function = getattr(_windows_ctypes.WinDLL(library, use_last_error=True), name)
+    function.restype, *function.argtypes = _SIGNATURES_BY_LIBRARY[library][name]
+    return function
+
+
+def _call(name: str, *arguments: object) -> Any:
+    """Call a function that returns zero if it fails."""
+    if result := _function(name)(*arguments):
+        return result
+    raise _error(_windows_ctypes.get_last_error())
+
+
+def _error(code: int, path: Path | None = None) -> OSError:
+    error: OSError = _windows_ctypes.WinError(code)
+    if path is not None:
+        error.filename = str(path)
+    return error
+
+
+@contextmanager
+def _allocated() -> Iterator[c_void_p]:
+    """A pointer for memory that a function allocates, and that its caller has to free."""
+    pointer = c_void_p()
+    try:
+        yield pointer
+    finally:
+        _function("LocalFree")(pointer)
+
+
+# ---------------------------------------------------------------------- time
+
+_NS_PER_TICK, _TICKS_BEFORE_1970 = 100, 116_444_736_000_000_000
+
+
+def time_ns() -> int:
+    """Return the time since 1970, to better than a microsecond."""
+    ticks = c_uint64()
+    _function("GetSystemTimePreciseAsFileTime")(byref(ticks))
+    return (ticks.value - _TICKS_BEFORE_1970) * _NS_PER_TICK
+
+
+# ---------------------------------------------------------------------- locks
+
+_LOCKFILE_FAIL_IMMEDIATELY, _LOCKFILE_EXCLUSIVE_LOCK = 1, 2
+_ERROR_LOCK_VIOLATION, _ERROR_IO_PENDING = 33, 997
+_INFINITE = _WAIT_FAILED = 0xFFFF_FFFF
+
+
+class _Overlapped(ctypes.Structure):
+    _fields_ = (("internal", c_size_t * 2), ("offset", c_uint64), ("event", _HANDLE))
+
+
+def handle_of(descriptor: int) -> int:
+    """Return the handle of an open file. It is closed with the descriptor."""
+    return int(import_module("msvcrt").get_osfhandle(descriptor))
+
+
+def lock_byte(file: int, offset: int, *, is_shared: bool = False) -> bool:
+    """Lock a byte through a file's handle. Return False if another lock is in the way."""
+    flags = _LOCKFILE_FAIL_IMMEDIATELY | (0 if is_shared else _LOCKFILE_EXCLUSIVE_LOCK)
+    if _function("LockFileEx")(file, flags, 0, 1, 0, byref(_Overlapped(offset=offset))):
+        return True
+    if (code := _windows_ctypes.get_last_error()) not in (_ERROR_LOCK_VIOLATION, _ERROR_IO_PENDING):
+        raise _error(code)
+    return False
+
+
+def unlock_byte(file: int, offset: int) -> None:
+    """Undo one `lock_byte`."""
+    _call("UnlockFileEx", file, 0, 1, 0, byref(_Overlapped(offset=offset)))
+
+
+def is_byte_locked(file: int, offset: int) -> bool:
+    """Return whether another handle has an exclusive lock on a byte. The only way to ask is to try a lock."""
+    if not lock_byte(file, offset, is_shared=True):
+        return True
+    unlock_byte(file, offset)
+    return False
+
+
+def hold_mutex(name: str) -> int:
+    """Wait until this thread owns the mutex of that name, and return its handle. An owner that ends gives it up."""
+    mutex: int = _call("CreateMutexW", None, False, name)
+    if _function("WaitForSingleObject")(mutex, _INFINITE) == _WAIT_FAILED:
+        raise _error(_windows_ctypes.get_last_error())
+    return mutex
+
+
+def release_mutex(mutex: int) -> None:
+    """Undo `hold_mutex`, in the same thread."""
+    _call("ReleaseMutex", mutex)
+    _call("CloseHandle", mutex)
+
+
+# ---------------------------------------------------------------------- accounts
+
+EVERYONE = "S-1-1-0"
+TOKEN_USER, TOKEN_OWNER = 1, 4
+_TOKEN_QUERY = 8
+_TOKEN_POINTERS = 32
+"""Room for either structure, and the SID of up to 68 bytes that follows it."""
+
+
+def user_name() -> str:
+    """Return the name of this process's account, without its domain."""
+    name = ctypes.create_unicode_buffer(_NAME_CHARACTERS)
+    _call("GetUserNameW", name, byref(_DWORD(len(name))))
+    return name.value
+
+
+@cache
+def own_sid(kind: int) -> str:
+    """Return the SID of this process's user, or of the owner that its new files get."""
+    token, information = _HANDLE(), (c_size_t * _TOKEN_POINTERS)()
+    _call("OpenProcessToken", _function("GetCurrentProcess")(), _TOKEN_QUERY, byref(token))
+    try:
+        _call("GetTokenInformation", token, kind, information, ctypes.sizeof(information), byref(_DWORD()))
+    finally:
+        _call("CloseHandle", token)
+    return _text_of_sid(information[0])
+
+
+def account_name(sid: str) -> str:
+    """Return the name of a user or group; the SID where it has none."""
+    name, domain = ctypes.create_unicode_buffer(_NAME_CHARACTERS), ctypes.create_unicode_buffer(_NAME_CHARACTERS)
+    name_size, domain_size = byref(_DWORD(len(name))), byref(_DWORD(len(domain)))
+    with _allocated() as binary:
+        _call("ConvertStringSidToSidW", sid, byref(binary))
+        is_known = _function("LookupAccountSidW")(None, binary, name, name_size, domain, domain_size, byref(c_int()))
+    return name.value if is_known else sid
+
+
+def _text_of_sid(address: int) -> str:
+    with _allocated() as text:
+        _call("ConvertSidToStringSidW", address, byref(text))
+        return ctypes.wstring_at(text)
+
+
+# ---------------------------------------------------------------------- permissions
+
+_FILE_ALL_ACCESS = 0x1F_01FF
+_SE_FILE_OBJECT = _SDDL_REVISION_1 = _CREATE_NEW = 1
+_OWNER_SECURITY_INFORMATION, _DACL_SECURITY_INFORMATION = 1, 4
+_ACCESS_ALLOWED_ACE_TYPE, _ACCESS_ALLOWED_CALLBACK_ACE_TYPE = 0, 9
+_GENERIC_WRITE, _FILE_ATTRIBUTE_NORMAL = 0x4000_0000, 0x80
+_FILE_SHARE_ALL = 7
+_INVALID_HANDLE_VALUE = c_void_p(-1).value
+
+
+class _Acl(ctypes.Structure):
+    _fields_ = (("revision", c_uint8), ("padding", c_uint8), ("size", c_uint16), ("count", c_uint16))
+
+
+class _AllowedAce(ctypes.Structure):
+    _fields_ = (("type", c_uint8), ("flags", c_uint8), ("size", c_uint16), ("mask", _DWORD), ("sid", _DWORD))
+
+
+class _SecurityAttributes(ctypes.Structure):
+    _fields_ = (("size", _DWORD), ("descriptor", _POINTER), ("inherits_handle", _BOOL))
+
+
+class Security(NamedTuple):
+    """The SID that owns a file, and the SID and access mask of each entry that allows something."""
+
+    owner: str
+    grants: list[tuple[str, int]]
+
+
+def security_of(path: Path) -> Security:
+    """Return the owner and the permissions of a file or folder. Where there are none, as on FAT, it is everyone's."""
+    owner, acl = c_void_p(), c_void_p()
+    wanted = _OWNER_SECURITY_INFORMATION | _DACL_SECURITY_INFORMATION
+    with _allocated() as descriptor:
+        results = byref(owner), None, byref(acl), None, byref(descriptor)
+        if code := _function("GetNamedSecurityInfoW")(str(path), _SE_FILE_OBJECT, wanted, *results):
+            raise _error(code, path)
+        return Security(
+            owner=EVERYONE if owner.value is None else _text_of_sid(owner.value),
+            grants=[(EVERYONE, _FILE_ALL_ACCESS)] if acl.value is None else list(_grants_in(acl.value)),
+        )
+
+
+def _grants_in(acl: int) -> Iterator[tuple[str, int]]:
+    for index in range(_Acl.from_address(acl).count):
+        found = ctypes.POINTER(_AllowedAce)()
+        _call("GetAce", acl, index, byref(found))
+        entry = found.contents
+        if entry.type in (_ACCESS_ALLOWED_ACE_TYPE, _ACCESS_ALLOWED_CALLBACK_ACE_TYPE):
+            yield _text_of_sid(ctypes.addressof(entry) + _AllowedAce.sid.offset), entry.mask
+
+
+def set_permissions(path: Path, sddl: str) -> None:
+    """Replace all permissions of a file, inherited ones too, with those of a security descriptor."""
+    with _attributes_of(sddl) as attributes:
+        # Its successor, SetNamedSecurityInfoW, always adds the folder's permissions under Wine.
+        _call("SetFileSecurityW", str(path), _DACL_SECURITY_INFORMATION, attributes.descriptor)
+
+
+def create_file(path: Path, sddl: str) -> None:
+    """Create an empty file that has a security descriptor from its first instant."""
+    with _attributes_of(sddl) as attributes:
+        file = _function("CreateFileW")(
+            str(path), _GENERIC_WRITE, _FILE_SHARE_ALL, byref(attributes), _CREATE_NEW, _FILE_ATTRIBUTE_NORMAL, None
+        )
+        if file == _INVALID_HANDLE_VALUE:
+            raise _error(_windows_ctypes.get_last_error(), path)
+    _call("CloseHandle", file)
+
+
+def create_folder(path: Path, sddl: str) -> None:
+    """Create a folder that has a security descriptor from its first instant."""
+    with _attributes_of(sddl) as attributes:
+        _call("CreateDirectoryW", str(path), byref(attributes))
+
+
+@contextmanager
+def _attributes_of(sddl: str) -> Iterator[_SecurityAttributes]:
+    with _allocated() as descriptor:
+        _call("ConvertStringSecurityDescriptorToSecurityDescriptorW", sddl, _SDDL_REVISION_1, byref(descriptor), None)
+        yield _SecurityAttributes(ctypes.sizeof(_SecurityAttributes), descriptor, False)
+
+
+# ---------------------------------------------------------------------- drives
+
+_DRIVE_REMOTE = 4
+
+
+def is_network_drive(root: str) -> bool:
+    """Return whether a drive or share is on another machine. `root` ends with a backslash."""
+    return bool(_function("GetDriveTypeW")(root) == _DRIVE_REMOTE)
+
+
+# ---------------------------------------------------------------------- the console
+
+_KEY_EVENT, _VK_MENU = 1, 0x12
+
+
+class _KeyRecord(ctypes.Structure):
+    """An INPUT_RECORD. No other kind of event is larger than a key's."""
+
+    _fields_ = (
+        ("type", c_uint16),
+        ("is_down", _BOOL),
+        ("repeats", c_uint16),
+        ("virtual_key", c_uint16),
+        ("scan_code", c_uint16),
+        ("character", c_uint16),
+        ("modifiers", _DWORD),
+    )
+
+
+def is_console(handle: int) -> bool:
+    """Return whether a handle is a console's."""
+    return bool(_function("GetConsoleMode")(handle, byref(_DWORD())))
+
+
+def read_key(console: int) -> bytes | None:
+    """Return the next UTF-16 code units that were typed, without waiting; None if there are none."""
+    record, pending = _KeyRecord(), _DWORD()
+    _call("GetNumberOfConsoleInputEvents", console, byref(pending))
+    for _ in range(pending.value):
+        _call("ReadConsoleInputW", console, byref(record), 1, byref(_DWORD()))
+        # A character that the keyboard lacks comes with the release of Alt, also when it is pasted.
+        is_typed = record.type == _KEY_EVENT and (record.is_down or record.virtual_key == _VK_MENU)
+        if is_typed and record.character:
+            return bytes(record.character.to_bytes(2, "little") * record.repeats)
+    return None
+
+
+def discard_keys(console: int) -> None:
+    """Discard what was typed, and not yet read."""
+    _call("FlushConsoleInputBuffer", console)

@@ -1,0 +1,250 @@
+"""`System` on Windows."""
+
+from __future__ import annotations
+
+import asyncio
+import codecs
+import errno
+import os
+import re
+import signal
+import stat
+import subprocess
+import sys
+import threading
+import unicodedata
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from contextlib import ExitStack, aclosing
+from pathlib import Path
+
+from osprotocol._foundation.systems import win32
+from osprotocol._foundation.systems.interface import Access, Supervised
+
+OPEN_FILES_TOOL = "Resource Monitor"
+NEEDS_REUSEADDR = False
+"""Here, that option would let a second server listen on the port of the first."""
+CAN_WAIT_FOR_LOCKS = False
+"""Wine never ends such a wait, so SQLite would report "database is locked" long after the lock was released. Windows
+itself polls as well, so that it runs what was tested."""
+FILES_MAY_BE_BUSY = True
+"""A virus scanner opens each new file, and permissions may be unreadable while another process sets them."""
+STOPPED_EXIT_CODES: tuple[int, ...] = (0xC000_013A,)
+"""STATUS_CONTROL_C_EXIT."""
+
+_SYSTEM, _ADMINISTRATORS = "S-1-5-18", "S-1-5-32-544"
+_OWNER_ALIASES = ("S-1-3-0", "S-1-3-4")
+"""Creator Owner and Owner Rights."""
+_ALL_USERS = re.compile(r"S-1-(1-0|2-[01]|5-4|5-11|5-113|5-32-54[56]|5-21-[\d-]+-513)")
+"""Everyone, Local, Console Logon, Interactive, Authenticated Users, Local account, Users, Guests and Domain Users."""
+_WRITE_RIGHTS = 0x2 | 0x4 | 0x40 | 0x1_0000 | 0x4_0000 | 0x8_0000 | 0x1000_0000 | 0x4000_0000
+"""To write, append, delete a child, delete, change permissions and take ownership; GENERIC_ALL and GENERIC_WRITE."""
+_READ_RIGHTS = 0x1 | 0x8000_0000
+"""To read data, and GENERIC_READ."""
+_DEVICE = re.compile(r"(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[1-9¹²³]) *(\..*)?", re.IGNORECASE)
+
+_STOP_MUTEX = "_OSP_STOP_MUTEX"
+"""Set for a supervised process: the name of the mutex that its supervisor holds until it is to stop."""
+_PLAIN_ARGUMENT = re.compile(r"[\w./\\][\w./\\:=+-]*", re.ASCII)
+_SINGLE_QUOTES = re.compile("['\u2018-\u201b]")
+"""PowerShell takes the typographic ones for quotes too."""
+_KEYBOARD_POLL_S = 0.02
+_END_OF_INPUT = ("\x1a", "\x04")
+"""Ctrl-Z as on Windows, and Ctrl-D as in our manual."""
+
+# ---------------------------------------------------------------------- users and permissions
+
+
+def user_name() -> str:
+    return win32.user_name()
+
+
+def why_untrusted(place: Path) -> str | None:
+    owner, grants = win32.security_of(place.resolve())
+    # What an elevated process creates belongs to the group of administrators, unless it names an owner as we do.
+    if owner not in (win32.own_sid(win32.TOKEN_USER), win32.own_sid(win32.TOKEN_OWNER)):
+        return f"{place} belongs to {win32.account_name(owner)}"
+    if any(_ALL_USERS.fullmatch(sid) and rights & _WRITE_RIGHTS for sid, rights in grants):
+        return f"all users can write to {place}"
+    return None
+
+
+def access_to(file: Path) -> Access:
+    # A private folder does not protect an open file in it: by default, users may pass through any folder.
+    others = _others_admitted_to(file)
+    names = ", ".join(map(win32.account_name, others))
+    only_for_me = f"/inheritance:r /grant:r *{win32.own_sid(win32.TOKEN_USER)}:F"
+    removals = "".join(f" /remove:g *{sid}" for sid in others)
+    return Access(
+        permissions=f"shared with {names}" if others else "not shared",
+        is_private=not others,
+        is_open_to_all=any(map(_ALL_USERS.fullmatch, others)),
+        others="other accounts" if others else None,
+        remedy=f"icacls {quote(str(file))} {only_for_me}{removals}",
+    )
+
+
+def _others_admitted_to(file: Path) -> list[str]:
+    grants = win32.security_of(file.resolve()).grants
+    admitted = {sid for sid, rights in grants if rights & (_READ_RIGHTS | _WRITE_RIGHTS)}
+    return sorted(admitted - {*_private_circle(), *_OWNER_ALIASES})
+
+
+def _private_circle() -> tuple[str, ...]:
+    """Return who can open private files, as in a user's profile."""
+    return win32.own_sid(win32.TOKEN_USER), _SYSTEM, _ADMINISTRATORS
+
+
+def _private_sddl(*, is_folder: bool = False) -> str:
+    """Return a security descriptor that inherits nothing. A folder passes it on to what is created in it."""
+    inheritance = "OICI" if is_folder else ""
+    grants = "".join(f"(A;{inheritance};FA;;;{sid})" for sid in _private_circle())
+    return f"O:{win32.own_sid(win32.TOKEN_USER)}D:P{grants}"
+
+
+def create_private_file(file: Path) -> None:
+    win32.create_file(file, _private_sddl())
+
+
+def create_private_folder(folder: Path) -> None:
+    win32.create_folder(folder, _private_sddl(is_folder=True))
+
+
+def share_like(original: Path, copy: Path) -> None:
+    """It stays private: a database for development has one user."""
+
+
+def protect_like(database: Path, companions: Sequence[Path]) -> None:
+    # They inherit from their folder, and all users can write to one like C:\projects.
+    if _others_admitted_to(database):
+        return
+    for file in companions:
+        if _others_admitted_to(file):
+            win32.set_permissions(file, _private_sddl())
+
+
+# ---------------------------------------------------------------------- files
+
+
+def path_in_url(text: str) -> str:
+    without_empty_host = re.sub("^/{3,}", "/", text)  # two slashes begin the name of a share
+    return re.sub("^/+(?=[A-Za-z]:)", "", without_empty_host)
+
+
+def filesystem_of(path: Path) -> str | None:
+    return "a network drive" if win32.is_network_drive(path.resolve().anchor) else "local"
+
+
+def is_device_name(name: str) -> bool:
+    return _DEVICE.fullmatch(name) is not None
+
+
+def has_record_lock(file: Path) -> bool:
+    return False
+
+
+def sync_folder(folder: Path) -> None:
+    """Windows documents no call for that, and SQLite makes none."""
+
+
+# ---------------------------------------------------------------------- this process
+
+
+def finer_clock() -> Callable[[], int]:
+    return win32.time_ns  # before Python 3.13, `time.time_ns` advances only every 16 ms
+
+
+def descriptor_limit() -> int | None:
+    """Sockets and SQLite's files are handles, of which a process can have millions."""
+    return None
+
+
+def raise_descriptor_limit(wanted: int) -> None:
+    """There is none."""
+
+
+def start_supervised(command: Sequence[str], environment: Mapping[str, str]) -> Supervised:
+    # `terminate` would kill it. Ctrl-Break needs a console, and would end the subprocesses of its steps as well.
+    name = f"osprotocol-stop-{os.getpid()}"
+    with ExitStack() as holding:
+        holding.callback(win32.release_mutex, win32.hold_mutex(name))
+        process = subprocess.Popen(command, env={**environment, _STOP_MUTEX: name})
+        return Supervised(process, holding.pop_all().close)
+
+
+def heed_supervisor() -> None:
+    name = os.environ.pop(_STOP_MUTEX)
+
+    def wait_for_stop() -> None:
+        win32.hold_mutex(name)
+        signal.raise_signal(signal.SIGTERM)
+
+    threading.Thread(target=wait_for_stop, name="osprotocol-supervisor", daemon=True).start()
+
+
+# ---------------------------------------------------------------------- the terminal
+
+
+def quote(argument: str) -> str:
+    """The shell is PowerShell."""
+    if _PLAIN_ARGUMENT.fullmatch(argument):
+        return argument
+    doubled = _SINGLE_QUOTES.sub(r"\g<0>\g<0>", argument)
+    return f"'{doubled}'"
+
+
+async def read_input(descriptor: int) -> bytes:
+    # Key by key. The console's own line input cannot be cancelled, so what was typed for a question that has been
+    # withdrawn would answer the next one.
+    console, line = win32.handle_of(descriptor), ""
+    if not win32.is_console(console):
+        return b""  # NUL, which claims to be a terminal
+    async with aclosing(_typed_characters(console)) as keys:
+        while (key := await anext(keys)) not in ("\r", "\n"):
+            if key in _END_OF_INPUT and not line:
+                return b""
+            line = _edit(line, key)
+    _echo("\n")
+    return f"{line}\n".encode()
+
+
+async def _typed_characters(console: int) -> AsyncGenerator[str]:
+    decoder = codecs.getincrementaldecoder("utf-16-le")("replace")  # an emoji comes as two keys
+    while True:
+        key = win32.read_key(console)
+        if key is None:
+            await asyncio.sleep(_KEYBOARD_POLL_S)
+            continue
+        for character in decoder.decode(key):
+            yield character
+
+
+def _edit(line: str, key: str) -> str:
+    """Show the effect of a key, and return the line after it."""
+    if key == "\b" and line:
+        columns = 2 if unicodedata.east_asian_width(line[-1]) in ("W", "F") else 1
+        _echo("\b \b" * columns)
+        return line[:-1]
+    is_control = unicodedata.category(key) == "Cc" and key != "\t"
+    if is_control:
+        return line
+    _echo(key)
+    return line + key
+
+
+def _echo(text: str) -> None:
+    sys.stderr.write(text)
+    sys.stderr.flush()
+
+
+def discard_input() -> None:
+    console = win32.handle_of(sys.stdin.fileno())
+    if win32.is_console(console):
+        win32.discard_keys(console)
+
+
+def can_write_at_once(descriptor: int) -> bool:
+    return not stat.S_ISFIFO(os.fstat(descriptor).st_mode)  # `select` takes only sockets
+
+
+def is_broken_pipe(error: OSError) -> bool:
+    return error.errno in (errno.EPIPE, errno.EINVAL)  # the C library has no better code for ERROR_NO_DATA
