@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from osprotocol._foundation.platform import system
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.connection import translated as server_errors
@@ -15,7 +16,7 @@ from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.migrations import migrate as prepare_schema
 from osprotocol._postgres.queries import Queries
 from osprotocol._sqlite.backup import partial_file_for
-from osprotocol._sqlite.database import MOVED, give_up, open_alone, open_connection, sync_folder, tables_of
+from osprotocol._sqlite.database import MOVED, give_up, open_alone, open_connection, tables_of
 from osprotocol._sqlite.database import migrate as prepare_file
 from osprotocol._sqlite.database import translated as file_errors
 from osprotocol._sqlite.queries import QUERIES
@@ -115,7 +116,7 @@ def save(address: Address, target: Path, now: int) -> None:
     with partial.open("rb") as written:
         os.fsync(written.fileno())
     partial.rename(target)
-    sync_folder(target.parent)
+    system.sync_folder(target.parent)
 
 
 def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[str], Iterator[tuple[Any, ...]]]]:

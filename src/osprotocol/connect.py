@@ -6,8 +6,8 @@ import asyncio
 import logging
 import os
 import re
-import shlex
 from collections.abc import Callable, Coroutine, Iterable
+from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -24,10 +24,10 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import Clock, SystemClock
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.ids import Ids
-from osprotocol._foundation.platform import check_embedded, is_windows
+from osprotocol._foundation.platform import check_embedded, check_sqlite, system
 from osprotocol._foundation.urls import is_postgres, is_server, path_of, text_of
 from osprotocol._run import Run
-from osprotocol.errors import BlockingCallError, InvalidOptionError
+from osprotocol.errors import BlockingCallError, InvalidOptionError, UnsupportedPlatformError
 from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow, known_queues, running
 
@@ -157,7 +157,7 @@ def connect_hooked(
     here, grace_ms = Path.cwd(), span_ms(grace, "connect.grace") or 0
 
     async def open_engine() -> Engine:
-        check_embedded(needs_file_locks=not is_postgres(address or ""))
+        check_embedded(on_postgres=is_postgres(address or ""))
         from osprotocol._engine.engine import EmbeddedEngine
         from osprotocol._engine.signals import stop_on_sigterm
         from osprotocol._engine.worker.queue_rotation import QueueRotation
@@ -189,7 +189,7 @@ def connect_hooked(
         engine.worker.stores_schedules = purpose == "service"
         engine.reporter.watches_queues = purpose == "one-off"
         if url is not None:
-            engine.notices.command = f"osp --db {shlex.quote(shown)}"
+            engine.notices.command = f"osp --db {system.quote(shown)}"
         try:
             await engine.begin(worker=worker, log_level=log_level)
         except BaseException:
@@ -231,7 +231,8 @@ def _test_host_for(address: str | None, here: Path, *, is_default: bool) -> _Tes
 def _check_database(address: str) -> None:
     if not is_postgres(address):
         check_path(address)
-    elif not is_windows():  # there the error is about the platform, when the client opens
+        return
+    with suppress(UnsupportedPlatformError):  # it is raised when the client opens
         shown_url(address)
 
 
@@ -251,7 +252,7 @@ def target_of(url: str | None, token: str | None) -> Target:
         return Target(address, None if signed is None else signed.secret)
     if address and is_postgres(address):
         return Target(address)
-    check_embedded()
+    check_sqlite()
     if address:
         path = path_of(address)
         return Target(f"sqlite:{Path(path) if os.path.isabs(path) else Path.cwd() / path}")
@@ -281,7 +282,7 @@ def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Cl
 
 def _warn_of_root(address: str, path: Path) -> None:
     """Warn if ``sqlite:///x.db``, a relative path for SQLAlchemy, is about to create something directly under ``/``."""
-    if re.match("sqlite:///?[^/]", address):
+    if re.match("sqlite:///?(?![A-Za-z]:)[^/]", address):
         absolute = Path("/", os.path.normpath(path).lstrip("/"))
         if not Path(*absolute.parts[:2]).exists():
             logging.getLogger("osprotocol").warning(
@@ -302,7 +303,7 @@ def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Id
         from osprotocol._http.engine import HttpEngine
 
         engine = HttpEngine(address, signed, clock=clock, ids=ids)
-        engine.notices.command = f"osp --url {shlex.quote(address.url)}"
+        engine.notices.command = f"osp --url {system.quote(address.url)}"
         try:
             await engine.begin()
         except BaseException:
@@ -341,7 +342,7 @@ def check_path(address: str) -> None:
 
 def require_postgres() -> None:
     """Check that this process can use a PostgreSQL database."""
-    check_embedded(needs_file_locks=False)
+    check_embedded(on_postgres=True)
     require_extra("postgres", "a PostgreSQL database")
 
 

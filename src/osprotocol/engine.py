@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
-import os
-import sys
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
@@ -17,6 +14,8 @@ from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 
 from osprotocol._definition.catalog import Catalog
 from osprotocol._foundation import limits
+from osprotocol._foundation.platform import system
+from osprotocol._foundation.systems import posix
 from osprotocol._lifecycle.commands import Command, Steering
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
@@ -65,19 +64,12 @@ def operating_system_user() -> str:
 
     It is that of the process's user id: variables like ``LOGNAME`` say whatever somebody set them to.
     """
-    if sys.platform == "win32":  # from where only servers can be connected to
-        return getpass.getuser()
-    return name_of_user(os.getuid())
+    return system.user_name()
 
 
 def name_of_user(uid: int) -> str:
     """The name of a user of this machine; the number where it has none."""
-    import pwd
-
-    try:
-        return pwd.getpwuid(uid).pw_name
-    except KeyError:
-        return str(uid)
+    return posix.name_of_user(uid)
 
 
 acting: ContextVar[Acting | None] = ContextVar("osprotocol_acting", default=None)

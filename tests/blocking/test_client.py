@@ -20,6 +20,7 @@ from osprotocol import Context, RunStatus, blocking, testing, workflow
 from osprotocol._blocking import routes
 from osprotocol._blocking.background import background, close_clients
 from osprotocol._blocking.mirror import members_of
+from osprotocol._client.engine_access import engine_of
 from osprotocol.client import Client
 from osprotocol.errors import (
     BlockingCallError,
@@ -236,6 +237,16 @@ async def test_a_loop_that_waits_for_the_caller_is_no_deadlock(path: Path, monke
                 pool.submit(blocking().cancel_many).result()
         assert await (await client.get(started)).result == 2
     assert not path.exists()
+
+
+async def test_a_temporary_database_is_closed_before_it_is_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(routes, "PATIENCE_S", 0.001)
+    monkeypatch.setattr("osprotocol._blocking.call._CHECK_EVERY_S", 0.001)
+    async with testing.connect() as client:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(osprotocol.start, doubled, 1).result()  # the loop stands still, so this connects by itself
+        locks = engine_of(client).store.locks
+    assert locks.is_unused
 
 
 @workflow(name="blocking.starting")

@@ -15,8 +15,9 @@ import pytest
 
 from osprotocol import RunStatus, connect, step, workflow
 from osprotocol._foundation.clock import SystemClock
+from osprotocol._foundation.platform import system
 from osprotocol._sqlite import database
-from osprotocol._sqlite.database import check_filesystem, filesystem_of, find_database
+from osprotocol._sqlite.database import check_filesystem, find_database
 from osprotocol.context import Context
 from osprotocol.errors import (
     CorruptDatabaseError,
@@ -124,7 +125,7 @@ def test_an_unknown_durability_is_refused(tmp_path: Path, durability: str) -> No
 @pytest.mark.parametrize("kind", ["nfs", "nfs4", "cifs", "smb3", "9p", "fuse.sshfs", "glusterfs"])
 def test_a_network_file_system_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str) -> None:
     """SQLite's locks cannot be trusted there; the error names the kind and what to do."""
-    monkeypatch.setattr(database, "filesystem_of", lambda path: kind)
+    monkeypatch.setattr(system, "filesystem_of", lambda path: kind)
     with pytest.raises(UnsupportedFilesystemError, match=f"not reliable on {kind}; .*local disk"):
         check_filesystem(tmp_path)
 
@@ -132,7 +133,7 @@ def test_a_network_file_system_is_refused(tmp_path: Path, monkeypatch: pytest.Mo
 @pytest.mark.parametrize("kind", ["ext4", "xfs", "btrfs", "apfs", "tmpfs", "overlay", None])
 def test_a_local_file_system_is_taken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str | None) -> None:
     """Also one that the operating system does not name."""
-    monkeypatch.setattr(database, "filesystem_of", lambda path: kind)
+    monkeypatch.setattr(system, "filesystem_of", lambda path: kind)
     check_filesystem(tmp_path)
 
 
@@ -141,14 +142,14 @@ async def test_a_folder_of_docker_desktop_gets_a_warning(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, kind: str
 ) -> None:
     """Releases took it, so it still opens."""
-    monkeypatch.setattr(database, "filesystem_of", lambda path: kind)
+    monkeypatch.setattr(system, "filesystem_of", lambda path: kind)
     async with connect(tmp_path / "runs.db", worker=False):
         assert f"shares with its host ({kind})" in caplog.text
 
 
 def test_who_knows_better_may_insist(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With an environment variable that says what it is."""
-    monkeypatch.setattr(database, "filesystem_of", lambda path: "nfs")
+    monkeypatch.setattr(system, "filesystem_of", lambda path: "nfs")
     monkeypatch.setenv("OSP_UNSAFE_FILESYSTEM", "1")
     check_filesystem(tmp_path)
 
@@ -163,9 +164,9 @@ def test_the_deepest_mount_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     )
     monkeypatch.setattr(Path, "read_text", lambda self, encoding=None: mounts)
     monkeypatch.setattr(os.path, "realpath", str)
-    assert filesystem_of(Path("/data/my share/runs.db")) == "nfs4"
-    assert filesystem_of(Path("/data/subject/runs.db")) == "ext4"
-    assert filesystem_of(Path("/data/sub/runs.db")) == "tmpfs"
+    assert system.filesystem_of(Path("/data/my share/runs.db")) == "nfs4"
+    assert system.filesystem_of(Path("/data/subject/runs.db")) == "ext4"
+    assert system.filesystem_of(Path("/data/sub/runs.db")) == "tmpfs"
 
 
 # ------------------------------------------------------------------------------------------------- damage

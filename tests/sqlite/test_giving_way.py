@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from osprotocol import connect, task
-from osprotocol._sqlite.locks import FileLocks
+from osprotocol._sqlite.locks import PosixLocks
 from osprotocol._sqlite.store import Store
 from osprotocol._store.writer import Writer
 from tests.processes.waiting import until
@@ -18,7 +18,7 @@ async def echo(number: int) -> int:
 
 
 def test_a_lock_is_contended_only_while_another_process_writes(tmp_path):
-    with closing(open_store(tmp_path / "runs.db")) as store, closing(FileLocks(str(store.path))) as other:
+    with closing(open_store(tmp_path / "runs.db")) as store, closing(PosixLocks(str(store.path))) as other:
         assert other.begin_writing(0)
         assert not store.locks.begin_writing(0)
         assert (store.is_contended, other.is_contended) == (True, False)

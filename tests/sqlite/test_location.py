@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol._sqlite import database
+from osprotocol._foundation.platform import system
 from osprotocol._sqlite.database import check_filesystem, find_database
 from osprotocol.engine import operating_system_user
 from osprotocol.errors import StoreError, UnsupportedFilesystemError, UntrustedDatabaseError
@@ -153,7 +153,7 @@ def test_of_programs_file_systems_only_local_disks_are_taken(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, is_taken: bool
 ) -> None:
     """NTFS and exFAT disks are ``fuseblk``; what calls itself just ``fuse`` may be anything."""
-    monkeypatch.setattr(database, "filesystem_of", lambda path: kind)
+    monkeypatch.setattr(system, "filesystem_of", lambda path: kind)
     if is_taken:
         check_filesystem(tmp_path)
     else:

@@ -1,4 +1,4 @@
-"""Locks that hold whatever the process does with the file. To the system each `FileLocks` is a process of its own."""
+"""Locks that hold whatever the process does with the file. To the system each `PosixLocks` is a process of its own."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import apsw
 import pytest
 
 from osprotocol._sqlite import locks
-from osprotocol._sqlite.locks import FileLocks
+from osprotocol._sqlite.locks import PosixLocks
 from osprotocol._sqlite.sqlite3_guard import install_sqlite3_guard
 from osprotocol._sqlite.store import Store
 from osprotocol.errors import EngineError, SecondLibraryError, StoreError
@@ -35,9 +35,9 @@ def store(tmp_path: Path) -> Iterator[Store]:
 
 
 @pytest.fixture
-def other(store: Store) -> Iterator[FileLocks]:
+def other(store: Store) -> Iterator[PosixLocks]:
     """Another process that has it open as well."""
-    locks = FileLocks(str(store.path))
+    locks = PosixLocks(str(store.path))
     yield locks
     locks.close()
 
@@ -145,7 +145,7 @@ def test_a_system_without_such_locks_is_refused(tmp_path: Path, monkeypatch: pyt
 # ------------------------------------------------------------------------------------------ one writer
 
 
-def test_one_process_writes_at_a_time(store: Store, other: FileLocks) -> None:
+def test_one_process_writes_at_a_time(store: Store, other: PosixLocks) -> None:
     """Even if SQLite's own lock was lost in the middle of a commit."""
     assert store.locks.begin_writing(0)
     assert not other.begin_writing(0.01)
@@ -169,7 +169,7 @@ def test_stores_of_one_process_write_in_turn(store: Store) -> None:
 # ------------------------------------------------------------------------------------------ who lives
 
 
-def test_a_worker_lives_until_it_is_dismissed(store: Store, other: FileLocks) -> None:
+def test_a_worker_lives_until_it_is_dismissed(store: Store, other: PosixLocks) -> None:
     store.locks.register(7)
     read_files(store)
     assert [locks.is_alive(7) for locks in (store.locks, other)] == [True, True]
@@ -177,7 +177,9 @@ def test_a_worker_lives_until_it_is_dismissed(store: Store, other: FileLocks) ->
     assert [locks.is_alive(7) for locks in (store.locks, other)] == [False, False]
 
 
-def test_a_worker_lives_on_when_another_one_with_its_number_could_not_be_stored(store: Store, other: FileLocks) -> None:
+def test_a_worker_lives_on_when_another_one_with_its_number_could_not_be_stored(
+    store: Store, other: PosixLocks
+) -> None:
     """What was rolled back frees its number, and the next one of this process gets it before the first one hears."""
     store.liveness.register(7)
     store.liveness.register(7)

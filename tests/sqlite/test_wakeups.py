@@ -18,7 +18,7 @@ import pytest
 from osprotocol import connect, task
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._sqlite.filewatch import watch_file
-from osprotocol._sqlite.locks import FileLocks
+from osprotocol._sqlite.locks import PosixLocks
 from osprotocol._store import change_feed
 from tests.processes.waiting import terminal, until
 from tests.services.opening import engine_of
@@ -27,7 +27,7 @@ from tests.store.stores import NOBODY, commit, open_store, starting
 _NEVER_S = 1e6
 _WRITER = """
 import os, pathlib, sys
-from osprotocol._sqlite.locks import FileLocks
+from osprotocol._sqlite.locks import PosixLocks
 from tests.store.stores import NOBODY, commit, open_store, starting
 {}
 commit(open_store(pathlib.Path(sys.argv[1])), starting("a"))
@@ -94,7 +94,7 @@ async def test_a_process_that_does_not_own_the_files_signals_too(path, monkeypat
 async def test_a_commit_without_a_signal_is_noticed(path, instead) -> None:
     async with following(path) as engine:
         await until(lambda: engine.router.feed._asleep)
-        await notices_a_writer(engine, path, f"FileLocks.signal_commit = lambda _: {instead}")
+        await notices_a_writer(engine, path, f"PosixLocks.signal_commit = lambda _: {instead}")
 
 
 async def test_a_signal_that_fails_leaves_the_commit_to_the_poll(path, monkeypatch) -> None:
@@ -121,7 +121,7 @@ async def test_the_poll_lasts_as_long_as_somebody_writes(path, is_ours) -> None:
     """After a slow sync, a commit becomes visible without another write."""
     async with following(path) as engine:
         engine.store.poll = poll = Mock(wraps=engine.store.poll)
-        with closing(FileLocks(str(path))) as locks, closing(apsw.Connection(str(path))) as program:
+        with closing(PosixLocks(str(path))) as locks, closing(apsw.Connection(str(path))) as program:
             assert locks.begin_writing(0) if is_ours else program.execute("BEGIN IMMEDIATE")
             await until(lambda: poll.call_count > 8)
         await until(lambda: engine.router.feed._asleep)

@@ -44,6 +44,7 @@ class _Shared:
     """The client of one target, which connects once for all calls that need it."""
 
     def __init__(self, target: Target, release_dropped: Callable[[], None]) -> None:
+        self.target = target
         self._release_dropped = release_dropped
         self.users = 0
         self.engine: Any = None
@@ -245,13 +246,14 @@ class Background:
             with self._errors.guard("cannot close the blocking client"):
                 await shared.opening.result().close()
 
-    def close(self) -> None:
-        """Close the clients. A later call connects again."""
+    def close(self, only: Target | None = None) -> None:
+        """Close the clients, or `only` those of one target. A later call connects again."""
         closed = held_lock()
 
         async def close_all() -> None:
-            self._shared_by_target = {}
-            for shared in list(self._unclosed):
+            chosen = [shared for shared in self._unclosed if only in (None, shared.target)]
+            self._shared_by_target = {key: one for key, one in self._shared_by_target.items() if one not in chosen}
+            for shared in chosen:
                 self._close_later(shared)
             await asyncio.gather(*self._closing)
             closed.release()
@@ -323,11 +325,11 @@ def leaving_nothing() -> Iterator[Background]:
                 _backgrounds.remove(own)
 
 
-def close_clients() -> None:
-    """Close the connections of this process's blocking calls."""
+def close_clients(only: Target | None = None) -> None:
+    """Close the connections of this process's blocking calls, or `only` those to one target."""
     notice_fork()
     for one in _backgrounds:
-        one.close()
+        one.close(only)
 
 
 def _before_fork() -> None:

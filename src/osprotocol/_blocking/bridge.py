@@ -8,9 +8,11 @@ from functools import partial
 from typing import Any, TypeVar
 
 from osprotocol._blocking.routes import current_route
-from osprotocol._client.current import default_address
+from osprotocol._client.current import connected, default_address
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.views.bridge import ExecutingRun, WorkerRecord, count_waiting, read_executing, read_workers
+from osprotocol._foundation.platform import check_posix
+from osprotocol._foundation.urls import is_server
 from osprotocol._store.interface import Reader
 from osprotocol.client import Client
 from osprotocol.errors import NotSupportedError, RunNotFoundError
@@ -18,6 +20,7 @@ from osprotocol.errors import NotSupportedError, RunNotFoundError
 __all__ = [
     "ExecutingRun",
     "WorkerRecord",
+    "check_system",
     "executing_runs",
     "has_address",
     "input_of",
@@ -31,6 +34,18 @@ T = TypeVar("T")
 def has_address() -> bool:
     """Return whether this process was told which database to use."""
     return bool(default_address())
+
+
+def check_system() -> None:
+    """Check that a worker could execute what this process sends. A server's workers are on another system.
+
+    Raises:
+        UnsupportedPlatformError: none could.
+    """
+    known = connected()
+    address = known.target.url if known and known.target else default_address()
+    if not is_server(address or ""):
+        check_posix("the Celery bridge")
 
 
 def worker_records() -> dict[str, WorkerRecord]:

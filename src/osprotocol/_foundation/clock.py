@@ -16,13 +16,16 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, Protocol
 
+from osprotocol._foundation.platform import system
+
 US_PER_MS = 1_000
 US_PER_S = 1_000_000
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _RECHECK_S = 1.0
 """How late a timer can be after the clock was set forward, or the machine slept."""
 # In a `partial`, because freezegun replaces these functions in the globals of every module.
-_time_ns = partial[int](getattr(sys.modules.get("freezegun.api"), "real_time_ns", time.time_ns))
+_real_time_ns = partial[int](getattr(sys.modules.get("freezegun.api"), "real_time_ns", time.time_ns))
+_time_ns = system.finer_clock() or _real_time_ns
 _perf_counter = partial[float](getattr(sys.modules.get("freezegun.api"), "real_perf_counter", time.perf_counter))
 
 

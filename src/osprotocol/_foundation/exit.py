@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-import select
 import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
+
+from osprotocol._foundation.platform import system
 
 CLEANUP_S: Final = 3.0
 """The time for the last commits and for `atexit` functions, after the grace time."""
@@ -52,7 +53,7 @@ class ProcessExit:
 
     def _force(self) -> None:
         with suppress(OSError, ValueError):
-            if select.select([], [_STDERR], [], 0)[1]:  # a full pipe must not hold this up too
+            if system.can_write_at_once(_STDERR):  # a full pipe must not hold this up too
                 os.write(
                     _STDERR, self.last_line("osprotocol: code is still running after the time to stop; exiting anyway")
                 )

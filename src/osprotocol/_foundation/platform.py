@@ -1,4 +1,4 @@
-"""What differs between operating systems. On Windows, a process can only be the client of a server."""
+"""What differs between operating systems. Only the locks and watches of a database file differ elsewhere."""
 
 from __future__ import annotations
 
@@ -9,10 +9,19 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final
 
+from osprotocol._foundation.systems.interface import System
 from osprotocol.errors import UnsupportedPlatformError
 
+if sys.platform == "win32":
+    from osprotocol._foundation.systems import windows as _system
+else:
+    from osprotocol._foundation.systems import posix as _system
+
+system: Final[System] = _system
+DESCRIPTORS: Final = 65_536
+"""The limit on open files that `osp` requests. More is of no use, and subprocesses of steps would inherit it."""
 STOP_SIGNALS: Final[tuple[signal.Signals, ...]] = tuple(
-    getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)
+    getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)
 )
 """The signals that ask a process to end."""
 _process = os.getpid()
@@ -25,14 +34,41 @@ def is_windows() -> bool:
     return sys.platform == "win32"
 
 
-def check_embedded(*, needs_file_locks: bool = True) -> None:
-    """Check that an engine can run in this process. Only the locks of a database file rule out other POSIX systems.
+def check_sqlite() -> None:
+    """Check that this system has the locks that a database file needs.
+
+    Raises:
+        UnsupportedPlatformError: it lacks them.
+    """
+    if sys.platform not in ("linux", "darwin", "win32"):
+        raise UnsupportedPlatformError(sys.platform, "SQLite")
+
+
+def check_posix(feature: str) -> None:
+    """Check that this system has what a feature needs: signals, forks, or descriptors that can be polled.
+
+    Raises:
+        UnsupportedPlatformError: this is Windows.
+    """
+    if is_windows():
+        raise UnsupportedPlatformError(sys.platform, feature)
+
+
+def check_embedded(*, on_postgres: bool) -> None:
+    """Check that an engine can run in this process.
 
     Raises:
         UnsupportedPlatformError: it cannot.
     """
-    if sys.platform not in ("linux", "darwin") and (needs_file_locks or is_windows()):
-        raise UnsupportedPlatformError(sys.platform)
+    if on_postgres:
+        check_posix("PostgreSQL")
+    else:
+        check_sqlite()
+
+
+def raise_descriptor_limit() -> None:
+    """Raise the process's limit on open files, which macOS sets to 256. Only for a process that is ours."""
+    system.raise_descriptor_limit(DESCRIPTORS)
 
 
 def at_fork(**hooks: Callable[[], object]) -> None:

@@ -8,6 +8,7 @@ import re
 from functools import cache
 from typing import Any, Final
 
+from osprotocol._foundation.platform import system
 from osprotocol.errors import InvalidOptionError
 
 PASSWORD_SETTING: Final = re.compile(r"(?:passw\w{0,9}|pwd)\s*=", re.IGNORECASE)
@@ -105,7 +106,7 @@ def path_of(address: str) -> str:
         scheme = _SCHEME.match(address)
         problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
         raise InvalidOptionError("url", f"{problem}; {_FORMS}")
-    path = address.removeprefix("sqlite:")
+    path = system.path_in_url(address.removeprefix("sqlite:"))
     if _exists(path):
         return path
     if may_have_password(path) or _KEYWORDS.search(path):

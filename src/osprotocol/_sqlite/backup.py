@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-import os
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
 import apsw
 
-from osprotocol._sqlite.database import sync_folder, translated
+from osprotocol._foundation.platform import system
+from osprotocol._sqlite.database import BUSY_MS, retry_while_busy, set_busy_timeout, translated
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.restore import mark_as_backup
 from osprotocol.errors import ReadOnlyError
@@ -25,7 +25,7 @@ def partial_file_for(target: Path) -> Path:
     partial = target.with_name(target.name + ".part")
     partial.unlink(missing_ok=True)
     try:
-        os.close(os.open(partial, os.O_CREAT | os.O_RDWR, 0o600))
+        system.create_private_file(partial)
     except OSError as error:
         raise ReadOnlyError(str(target), error.strerror or str(error)) from None
     return partial
@@ -48,13 +48,14 @@ def backup(source: Path, target: Path, now: int, reader: Using = contextlib.null
         copy_into(writing, source, reader)
         mark_as_backup(lambda name, *values: writing.execute(QUERIES[name], values).fetchall(), source, now)
         writing.execute("PRAGMA journal_mode = DELETE")
-    partial.rename(target)
-    sync_folder(target.parent)
+    retry_while_busy(lambda: partial.rename(target))
+    system.sync_folder(target.parent)
 
 
 def copy_into(copy: apsw.Connection, path: Path, reader: Using = contextlib.nullcontext) -> None:
     """Fill a new database with everything that one has, as of one commit, while others work on it."""
     with contextlib.closing(apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)) as source:
+        set_busy_timeout(source, BUSY_MS)
         copying = copy.backup("main", source, "main")
         try:
             while not copying.done:

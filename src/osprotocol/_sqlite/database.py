@@ -5,24 +5,14 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-import stat
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import apsw
 
-from osprotocol._foundation.platform import check_embedded
-
-try:
-    import fcntl
-except ImportError:  # not a POSIX system; connect() refuses before this matters
-    fcntl = None  # type: ignore[assignment]
-
 from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._foundation.platform import check_sqlite, system
 from osprotocol._store.queries import read_sql
-from osprotocol.engine import name_of_user
 from osprotocol.errors import (
     CorruptDatabaseError,
     EngineError,
@@ -53,8 +43,13 @@ BUSY_MS = 10_000
 IMPATIENT_MS = 10
 """The same on the event loop, where everybody else would wait too."""
 _PAUSE_S = 0.001
+_BUSY_FILE_RETRIES, _BUSY_FILE_PAUSE_S = 40, 0.05
 _LEAST_FREE_BYTES = 65_536
-_REMOTE = ("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "afpfs", "webdav", "ceph", "glusterfs", "lustre")
+_REMOTE = (
+    *("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "afpfs", "webdav", "ceph", "glusterfs", "lustre"),
+    "a network drive",  # Windows does not name the protocol
+)
+_IN_USER_SPACE = ("fuse", "macfuse", "osxfuse")
 _SHARED_WITH_HOST = ("virtiofs", "fakeowner", "vboxsf", "prl_fs", "vmhgfs", "drvfs")
 """Folders that a virtual machine has from its host, as with Docker Desktop."""
 _DURABILITIES = {"full": "FULL", "normal": "NORMAL", "off": "OFF"}
@@ -66,7 +61,7 @@ def find_database(start: Path) -> Path:
     Raises:
         UntrustedDatabaseError: who else may write the one that was found could have runs executed as us.
     """
-    check_embedded()
+    check_sqlite()
     for folder in (start, *start.parents):
         found = folder / ".osp" / "runs.db"
         if found.exists():
@@ -76,18 +71,9 @@ def find_database(start: Path) -> Path:
 
 
 def _check_trust(path: Path) -> None:
-    trusted = {os.geteuid()}
-    if os.geteuid() == 0:
-        # Who works as root with sudo controls what root does here anyway, so that person's files are root's own. Git
-        # does the same since CVE-2022-24765.
-        with contextlib.suppress(ValueError):
-            trusted.add(int(os.environ.get("SUDO_UID", "")))
     for place in (path.parent, path):
-        found = place.stat()
-        if found.st_uid not in trusted:
-            raise UntrustedDatabaseError(str(path), f"{place} belongs to {name_of_user(found.st_uid)}")
-        if found.st_mode & stat.S_IWOTH:
-            raise UntrustedDatabaseError(str(path), f"all users can write to {place}")
+        if reason := system.why_untrusted(place):
+            raise UntrustedDatabaseError(str(path), reason)
 
 
 @contextlib.contextmanager
@@ -119,7 +105,7 @@ def translate(error: apsw.Error, path: Path | str) -> StoreError:
 
 def locked_error(path: str) -> StoreError:
     """The error after `BUSY_MS` without a lock. It begins with SQLite's words, which people search for."""
-    advice = "find that process with 'lsof', and let it commit, or close it"
+    advice = f"find that process with {system.OPEN_FILES_TOOL}, and let it commit, or close it"
     return StoreError(path, f"database is locked: another process has locked it for {BUSY_MS} ms; {advice}")
 
 
@@ -142,7 +128,7 @@ def _is_full(path: Path) -> bool:
 
 def check_platform() -> None:
     """Refuse where the locks that ownership stands on do not exist."""
-    check_embedded()
+    check_sqlite()
     version = tuple(int(part) for part in apsw.sqlite_lib_version().split("."))
     if version < _LEAST_SQLITE:
         needed = ".".join(map(str, _LEAST_SQLITE))
@@ -161,30 +147,6 @@ def identity_of(path: Path | str) -> tuple[int, int] | None:
     return found.st_dev, found.st_ino
 
 
-def filesystem_of(path: Path) -> str | None:
-    """The type of the file system that holds a path, as the operating system names it; None if it does not say."""
-    real = os.path.realpath(path)
-    best, kind = "", None
-    if sys.platform == "linux":
-        try:
-            lines = Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines()
-        except OSError:
-            return None
-        mounts = [(line.split()[4], line.partition(" - ")[2].split()[0]) for line in lines if " - " in line]
-    else:
-        listed = subprocess.run(["/sbin/mount"], capture_output=True, text=True, check=False, timeout=5).stdout
-        mounts = [
-            (line.split(" on ", 1)[1].split(" (", 1)[0], line.split(" (", 1)[1].split(",", 1)[0])
-            for line in listed.splitlines()
-            if " on " in line and " (" in line
-        ]
-    for mount, mount_kind in mounts:
-        prefix = mount.replace("\\040", " ").rstrip("/") + "/"
-        if (real + "/").startswith(prefix) and len(prefix) >= len(best):
-            best, kind = prefix, mount_kind
-    return kind
-
-
 def check_filesystem(path: Path) -> str | None:
     """Refuse network and user-space file systems, and return a warning about a folder that a virtual machine shares.
 
@@ -192,8 +154,8 @@ def check_filesystem(path: Path) -> str | None:
     """
     if os.environ.get("OSP_UNSAFE_FILESYSTEM") == "1":
         return None
-    kind = filesystem_of(path) or ""
-    if kind in _REMOTE or kind.partition(".")[0] == "fuse":
+    kind = system.filesystem_of(path) or ""
+    if kind in _REMOTE or kind.partition(".")[0] in _IN_USER_SPACE:
         raise UnsupportedFilesystemError(str(path), kind)
     if kind not in _SHARED_WITH_HOST:
         return None
@@ -204,18 +166,31 @@ def check_filesystem(path: Path) -> str | None:
 
 
 def prepare_folder(path: Path) -> None:
-    """Make the folders (0700) and the file (0600) that are not there, whatever the umask; others keep their mode."""
+    """Create the folders and the file that are missing, all private. The others keep their permissions."""
     try:
         made = [folder for folder in (path.parent, *path.parent.parents) if not folder.exists()]
         for folder in reversed(made):
-            folder.mkdir(mode=0o700, exist_ok=True)  # another process may be as quick
-            sync_folder(folder.parent)
+            with contextlib.suppress(FileExistsError):  # another process may be as quick
+                system.create_private_folder(folder)
+            system.sync_folder(folder.parent)
         if made and path.parent.name == ".osp":
             (path.parent / ".gitignore").write_text("*\n", encoding="utf-8")
         if not path.exists():
-            os.close(os.open(path, os.O_RDWR | os.O_CREAT, 0o600))  # its name lasts with SQLite's first sync
-    except (PermissionError, FileNotFoundError, NotADirectoryError, FileExistsError, OSError) as error:
+            with contextlib.suppress(FileExistsError):
+                system.create_private_file(Path(os.path.realpath(path)))  # its name lasts with SQLite's first sync
+            path.stat()  # what took the name may be a loop of links
+    except OSError as error:
         raise ReadOnlyError(str(path), error.strerror or str(error)) from None
+
+
+def retry_while_busy(operation: Callable[[], object]) -> None:
+    """Do something to a file, with two seconds of retries on a system where other programs can be in the way."""
+    for _ in range(_BUSY_FILE_RETRIES if system.FILES_MAY_BE_BUSY else 0):
+        with contextlib.suppress(OSError):
+            operation()
+            return
+        stand_still(_BUSY_FILE_PAUSE_S)
+    operation()
 
 
 def check_one_file(path: Path) -> None:
@@ -229,16 +204,6 @@ def check_one_file(path: Path) -> None:
             f"the file has {names} hard links, and using two of them damages it; remove the other links, or copy the "
             f"file with cp and open the copy",
         )
-
-
-def sync_folder(folder: Path) -> None:
-    """Make the names in a folder last: what is in a file outlives a power cut, its name does only with this."""
-    with contextlib.suppress(OSError):  # some file systems cannot; SQLite takes it like that as well
-        descriptor = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
 
 
 @contextlib.contextmanager
@@ -262,7 +227,7 @@ def open_connection(path: Path, durability: str, *, vfs: str | None = None) -> a
     with translated(path):
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs)
         with closed_on_error(connection):
-            connection.set_busy_timeout(BUSY_MS)
+            set_busy_timeout(connection, BUSY_MS)
             if connection.readonly("main"):
                 # SQLite falls back to reading without a word; the first run would find out.
                 raise ReadOnlyError(str(path), "the file is read-only")
@@ -313,13 +278,15 @@ def _begin_log(connection: apsw.Connection) -> str:
     """Use a write-ahead log; gives the mode that it is now.
 
     Processes that open a new file at the same moment are in each other's way here, and SQLite, which cannot know who
-    would give way, does not wait.
+    would give way, does not wait. On Windows, neither does the first read while another process builds the log's index.
     """
     until = monotonic_s() + BUSY_MS / 1_000
     while True:
         try:
             _make_shrinkable(connection)
-            return str(connection.execute("PRAGMA journal_mode = WAL").get)
+            mode = str(connection.execute("PRAGMA journal_mode = WAL").get)
+            version_of(connection)  # the first read creates the shared memory file, which `hold_file` locks
+            return mode
         except apsw.BusyError:
             if monotonic_s() >= until:
                 raise
@@ -329,11 +296,11 @@ def _begin_log(connection: apsw.Connection) -> str:
 def _make_shrinkable(connection: apsw.Connection) -> None:
     """Let a new file give pages back later, which can only be set before it has any. The caller does the waiting."""
     if not connection.pragma("page_count"):
-        connection.set_busy_timeout(0)
+        set_busy_timeout(connection, 0)
         try:
             connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
         finally:
-            connection.set_busy_timeout(BUSY_MS)
+            set_busy_timeout(connection, BUSY_MS)
 
 
 def open_reader(path: Path, *, vfs: str | None = None) -> apsw.Connection:
@@ -341,9 +308,16 @@ def open_reader(path: Path, *, vfs: str | None = None) -> apsw.Connection:
     with translated(path):
         connection = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs)
         with closed_on_error(connection):
-            connection.set_busy_timeout(BUSY_MS)
+            set_busy_timeout(connection, BUSY_MS)
             connection.execute("PRAGMA query_only = 1; PRAGMA trusted_schema = 0")
         return connection
+
+
+def set_busy_timeout(connection: apsw.Connection, timeout_ms: int) -> None:
+    """Set how long a connection waits for the lock of another one."""
+    connection.set_busy_timeout(timeout_ms)
+    if not system.CAN_WAIT_FOR_LOCKS:
+        connection.setlk_timeout(0, 0)  # the call above has set this timeout too
 
 
 def set_durability(connection: apsw.Connection, durability: str) -> None:
@@ -395,12 +369,8 @@ def migrate(connection: apsw.Connection, path: Path, prepare: Callable[[int], No
 def _check_older_workers(path: Path) -> None:
     """Workers of older versions have lock files of their own: they would take ours for dead, and ours them."""
     folder = Path(f"{os.path.realpath(path)}-workers")
-    for file in folder.glob("*.lock"):
-        with file.open("r+b") as opened:
-            try:
-                fcntl.lockf(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except OSError:
-                raise EngineError(str(path), IN_USE) from None
+    if any(map(system.has_record_lock, folder.glob("*.lock"))):
+        raise EngineError(str(path), IN_USE)
     shutil.rmtree(folder, ignore_errors=True)
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, filesystem_of, give_up
+from osprotocol._foundation.platform import system
+from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, give_up, set_busy_timeout
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.audit import first_altered
 from osprotocol._store.doctor import Finding, examine_values, not_checked
@@ -22,12 +23,12 @@ def examine(path: Path) -> Iterator[Finding]:
         return
     size = path.stat().st_size
     yield Finding("location", "good", f"{path}, {size} bytes")
-    mode = path.stat().st_mode & 0o777
-    if mode & 0o077:
-        yield Finding("access", "note", f"mode {mode:04o}: other users of this machine can open the file")
+    access = system.access_to(path)
+    if access.is_private:
+        yield Finding("access", "good", f"{access.permissions}: only the owner can open the file")
     else:
-        yield Finding("access", "good", f"mode {mode:04o}: only the owner can open the file")
-    kind = filesystem_of(path) or "of unknown type"
+        yield Finding("access", "note", f"{access.permissions}: other users of this machine can open the file")
+    kind = system.filesystem_of(path) or "of unknown type"
     yield _attempt("filesystem", f"file system {kind}", lambda: check_filesystem(path))
     yield from _inside(path)
 
@@ -48,7 +49,7 @@ def _inside(path: Path) -> Iterator[Finding]:
         yield Finding("schema", "bad", f"cannot open it: {error}")
         return
     try:
-        connection.set_busy_timeout(2_000)
+        set_busy_timeout(connection, 2_000)
         connection.execute("PRAGMA query_only = 1")
         version = int(connection.execute("PRAGMA user_version").get)
         tables = int(connection.execute("SELECT count(*) FROM sqlite_schema WHERE name IN ('runs', 'journal')").get)
@@ -73,7 +74,9 @@ def _inside(path: Path) -> Iterator[Finding]:
         else:
             yield Finding("integrity", "bad", f"{'; '.join(problems)}; restore a backup made with 'osp backup'")
     except apsw.BusyError:
-        yield not_checked("integrity", "another program has locked the file; 'lsof' lists who has it open")
+        yield not_checked(
+            "integrity", f"another program has locked the file; {system.OPEN_FILES_TOOL} lists who has it open"
+        )
     except apsw.Error as error:
         yield Finding("integrity", "bad", f"cannot read it: {error}; restore a backup made with 'osp backup'")
     finally:

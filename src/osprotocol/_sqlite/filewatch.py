@@ -17,7 +17,6 @@ from typing import Any
 from osprotocol._store.interface import WriteWatcher
 
 _IN_MODIFY, _IN_CLOSE_WRITE = 0x2, 0x8
-_IN_NONBLOCK_CLOEXEC = os.O_NONBLOCK | getattr(os, "O_CLOEXEC", 0)
 
 
 class _Inotify:
@@ -25,7 +24,7 @@ class _Inotify:
 
     def __init__(self, path: Path) -> None:
         self._libc, self._path = ctypes.CDLL(None, use_errno=True), os.fsencode(path)
-        self._descriptor = int(self._libc.inotify_init1(_IN_NONBLOCK_CLOEXEC))
+        self._descriptor = int(self._libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC))
         if self._descriptor < 0:
             raise OSError(ctypes.get_errno(), "inotify_init1")
         if not self.report_writes(False):
@@ -88,9 +87,13 @@ class _Kqueue:
         os.close(self._file)
 
 
+_WATCH_BY_PLATFORM: dict[str, type[_Inotify | _Kqueue]] = {"linux": _Inotify, "darwin": _Kqueue}
+
+
 def watch_file(path: Path) -> WriteWatcher | None:
     """A watch on a file; None where the system offers none."""
+    watch = _WATCH_BY_PLATFORM.get(sys.platform)
     try:
-        return _Kqueue(path) if sys.platform == "darwin" else _Inotify(path)
+        return None if watch is None else watch(path)
     except (OSError, AttributeError):
         return None

@@ -1,36 +1,34 @@
 """Locks on a database file that hold whatever else this process does with the file.
 
-SQLite locks with POSIX record locks, and a process loses all of those on a file as soon as anything in it closes that
-file: a step that archives or greps its project folder unlocks the database without SQLite knowing. Another process
-then believes to be alone and removes the log that this one writes to, or both write at once. Open file description
-locks end only with their descriptor. Ours lie on the bytes that SQLite locks, and on some that it never uses.
+They lie on bytes that SQLite never uses, and say who writes and which workers live.
 """
 
 from __future__ import annotations
 
 import contextlib
 import errno
-import functools
 import logging
 import os
 import struct
 import sys
 import threading
+from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final
 
 import apsw
 
 from osprotocol._foundation.clock import monotonic_s, stand_still
-from osprotocol._foundation.platform import after_any_fork, at_fork, notice_fork
+from osprotocol._foundation.platform import after_any_fork, at_fork, is_windows, notice_fork
 from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
 from osprotocol.errors import EngineError
 
 try:
     import fcntl
-except ImportError:  # not a POSIX system; connect() refuses before this matters
+except ImportError:  # Windows
     fcntl = None  # type: ignore[assignment]
 
 _SHARED: Final = 0x4000_0002, 510
@@ -57,7 +55,7 @@ _ALONE_S = 0.025
 """For so long, a process that was alone does not check again. A newcomer's poll finds those commits."""
 
 
-class FileLocks:
+class FileLocks(ABC):
     """The locks of this process on one database; its stores there share them. `hold_file` makes them.
 
     Args:
@@ -70,24 +68,17 @@ class FileLocks:
     revision = None
     is_contended = False
     """The last `begin_writing` had to wait for another process."""
+    _lock_byte: Callable[[int], bool]
+    """Locks a byte of the database exclusively, and returns False if another process has it."""
+    _unlock_byte: Callable[[int], object]
+    _is_byte_taken: Callable[[int], bool]
+    """Returns whether another process has locked a byte."""
 
     def __init__(self, path: str) -> None:
         self.path = path
         self._stores = 0
         self._turn = threading.Lock()
-        self._counting = threading.Lock()
-        self._readers = 0
-        self._alone_until_s = 0.0
         self._workers = Counter[int]()
-        with contextlib.ExitStack() as on_error:
-            self._file = os.open(path, os.O_RDWR | os.O_CLOEXEC)
-            on_error.callback(os.close, self._file)
-            self._memory = os.open(f"{path}-shm", os.O_RDWR | os.O_CLOEXEC)
-            on_error.callback(os.close, self._memory)
-            self._take(self._file, fcntl.F_RDLCK, *_SHARED)
-            self._take(self._memory, fcntl.F_RDLCK, *_MEMORY)
-            self._take(self._file, fcntl.F_RDLCK, _PRESENT, 1)
-            on_error.pop_all()
 
     # ------------------------------------------------------------------ writing and reading
 
@@ -96,47 +87,28 @@ class FileLocks:
         until = monotonic_s() + patience_s
         if not self._turn.acquire(timeout=patience_s):
             return False
-        self.is_contended = not _lock(self._file, fcntl.F_WRLCK, _WRITING, 1)
-        if not self.is_contended or _wait(self._file, fcntl.F_WRLCK, _WRITING, 1, until):
+        self.is_contended = not self._lock_byte(_WRITING)
+        if not self.is_contended or _wait(partial(self._lock_byte, _WRITING), until):
             return True
         self._turn.release()
         return False
 
     def end_writing(self) -> None:
         """Let others write."""
-        _lock(self._file, fcntl.F_UNLCK, _WRITING, 1)
+        self._unlock_byte(_WRITING)
         self._turn.release()
 
     def is_anyone_writing(self) -> bool:
         """Whether what is in the log may yet become a commit."""
-        return self._turn.locked() or _is_taken(self._file, _WRITING) or _is_taken(self._memory, _LOG_WRITER)
+        return self._turn.locked() or self._is_byte_taken(_WRITING)
 
+    @abstractmethod
     def signal_commit(self) -> None:
-        """Wake the other stores, if there are any, through the log: it is the one file without locks."""
-        if self._stores == 1 and monotonic_s() < self._alone_until_s:
-            return
-        try:
-            if self._stores > 1 or _is_taken(self._file, _PRESENT):
-                _touch(f"{self.path}-wal")
-            else:
-                self._alone_until_s = monotonic_s() + _ALONE_S
-        except OSError as error:  # the commit stands, and their poll finds it
-            logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
+        """Wake the other stores, if there are any."""
 
-    @contextlib.contextmanager
-    def reading(self) -> Iterator[None]:
+    @abstractmethod
+    def reading(self) -> contextlib.AbstractContextManager[None]:
         """As long as this lasts nobody overwrites what a reader that begins in it may still need."""
-        with self._counting:
-            if not self._readers:
-                self._take(self._memory, fcntl.F_RDLCK, *_MARKS)
-            self._readers += 1
-        try:
-            yield
-        finally:
-            with self._counting:
-                self._readers -= 1
-                if not self._readers:
-                    _lock(self._memory, fcntl.F_UNLCK, *_MARKS)
 
     # ------------------------------------------------------------------ workers
 
@@ -146,7 +118,7 @@ class FileLocks:
         Two may do so with one number: the first could not be stored, and has yet to hear of it.
         """
         if not self._workers[worker]:
-            self._take(self._file, fcntl.F_WRLCK, _WRITING + worker, 1)
+            self._take(self._lock_byte, _WRITING + worker)
         self._workers[worker] += 1
 
     def unregister(self, worker: int, *, at_exit: bool = False) -> None:
@@ -156,7 +128,7 @@ class FileLocks:
         if self._workers[worker] > 1:
             self._workers[worker] -= 1
         elif self._workers.pop(worker, 0):
-            _lock(self._file, fcntl.F_UNLCK, _WRITING + worker, 1)
+            self._unlock_byte(_WRITING + worker)
 
     def is_surely_alive(self, worker: int) -> bool:
         """A lock leaves no doubt."""
@@ -166,7 +138,7 @@ class FileLocks:
         """Whether the process of a worker lives, frozen or not."""
         if self._workers[worker]:
             return True  # one's own locks are not in one's way
-        return _is_taken(self._file, _WRITING + worker)
+        return self._is_byte_taken(_WRITING + worker)
 
     # ------------------------------------------------------------------ beginning and end
 
@@ -184,11 +156,7 @@ class FileLocks:
         """Around closing the last connection of a store: if nobody else here has one, SQLite is alone and tidies up."""
         with _opening:
             self._stores -= 1
-            # To close a descriptor takes the locks of connections that the program has made itself.
-            is_last = self._stores == 0 and _connections_to(self.path) <= 1
-            if is_last:
-                for descriptor in (self._file, self._memory):
-                    _lock(descriptor, fcntl.F_UNLCK, 0, 0)
+            is_last = self._stores == 0 and self._give_way()
             try:
                 yield
             finally:
@@ -197,14 +165,115 @@ class FileLocks:
                         del _held[file]
                     self.close()
 
+    @abstractmethod
+    def _give_way(self) -> bool:
+        """Give up what would keep SQLite from tidying up. Return False if the descriptors have to stay open."""
+
+    @abstractmethod
     def close(self) -> None:
         """Close the descriptors: each lock ends with the last process that has its descriptor."""
+
+    def _take(self, lock: Callable[..., bool], *arguments: int) -> None:
+        if not _wait(partial(lock, *arguments), monotonic_s() + BUSY_MS / 1_000):
+            raise locked_error(self.path)
+
+
+class WindowsLocks(FileLocks):
+    """A lock belongs to its handle here, so SQLite cannot lose its own, and ours need not repeat them."""
+
+    def __init__(self, path: str) -> None:
+        from osprotocol._foundation.systems import win32
+
+        super().__init__(path)
+        with contextlib.ExitStack() as opened:
+            # Not `os.open`: in its text mode, the C library cuts a last byte 0x1A off the file.
+            files = [opened.enter_context(open(path, "r+b", buffering=0)) for _ in range(2)]
+            # Probes have a handle of their own: to undo one on the other could release an exclusive lock instead.
+            holding, probing = (win32.handle_of(file.fileno()) for file in files)
+            self._opened = opened.pop_all()
+        self._lock_byte = partial(win32.lock_byte, holding)
+        self._unlock_byte = partial(win32.unlock_byte, holding)
+        self._is_byte_taken = partial(win32.is_byte_locked, probing)
+
+    def signal_commit(self) -> None:
+        """They poll."""
+
+    def reading(self) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext()
+
+    def _give_way(self) -> bool:
+        return True
+
+    def close(self) -> None:
+        self._opened.close()
+
+
+class PosixLocks(FileLocks):
+    """Open file description locks, which end only with their descriptor. They also cover the bytes that SQLite locks.
+
+    SQLite uses POSIX record locks, and a process loses all of those on a file as soon as anything in it closes that
+    file: a step that archives or greps its project folder unlocks the database without SQLite knowing. Another process
+    then believes to be alone and removes the log that this one writes to, or both write at once.
+    """
+
+    def __init__(self, path: str) -> None:
+        super().__init__(path)
+        self._counting = threading.Lock()
+        self._readers = 0
+        self._alone_until_s = 0.0
+        with contextlib.ExitStack() as on_error:
+            self._file = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+            on_error.callback(os.close, self._file)
+            self._memory = os.open(f"{path}-shm", os.O_RDWR | os.O_CLOEXEC)
+            on_error.callback(os.close, self._memory)
+            self._take(_lock, self._file, fcntl.F_RDLCK, *_SHARED)
+            self._take(_lock, self._memory, fcntl.F_RDLCK, *_MEMORY)
+            self._take(_lock, self._file, fcntl.F_RDLCK, _PRESENT, 1)
+            on_error.pop_all()
+        self._lock_byte = partial(_lock, self._file, fcntl.F_WRLCK)
+        self._unlock_byte = partial(_lock, self._file, fcntl.F_UNLCK)
+        self._is_byte_taken = partial(_is_taken, self._file)
+
+    def is_anyone_writing(self) -> bool:
+        return super().is_anyone_writing() or _is_taken(self._memory, _LOG_WRITER)
+
+    def signal_commit(self) -> None:
+        """Signal through the log, the one file without locks."""
+        if self._stores == 1 and monotonic_s() < self._alone_until_s:
+            return
+        try:
+            if self._stores > 1 or _is_taken(self._file, _PRESENT):
+                _touch(f"{self.path}-wal")
+            else:
+                self._alone_until_s = monotonic_s() + _ALONE_S
+        except OSError as error:  # the commit stands, and their poll finds it
+            logging.getLogger("osprotocol").debug("cannot signal a commit: %s", error)
+
+    @contextlib.contextmanager
+    def reading(self) -> Iterator[None]:
+        with self._counting:
+            if not self._readers:
+                self._take(_lock, self._memory, fcntl.F_RDLCK, *_MARKS)
+            self._readers += 1
+        try:
+            yield
+        finally:
+            with self._counting:
+                self._readers -= 1
+                if not self._readers:
+                    _lock(self._memory, fcntl.F_UNLCK, *_MARKS)
+
+    def _give_way(self) -> bool:
+        # To close a descriptor takes the locks of connections that the program has made itself.
+        if _connections_to(self.path) > 1:
+            return False
+        for descriptor in (self._file, self._memory):
+            _lock(descriptor, fcntl.F_UNLCK, 0, 0)
+        return True
+
+    def close(self) -> None:
         os.close(self._file)
         os.close(self._memory)
-
-    def _take(self, descriptor: int, kind: int, start: int, length: int) -> None:
-        if not _wait(descriptor, kind, start, length, monotonic_s() + BUSY_MS / 1_000):
-            raise locked_error(self.path)
 
 
 def _touch(path: str) -> None:
@@ -215,7 +284,7 @@ def _touch(path: str) -> None:
         os.close(os.open(path, os.O_WRONLY | os.O_CLOEXEC))
 
 
-@functools.lru_cache
+@lru_cache
 def _packed(kind: int, start: int, length: int) -> bytes:
     fields = (start, length, 0, kind, os.SEEK_SET) if _IS_MAC else (kind, os.SEEK_SET, start, length, 0)
     return _FLOCK.pack(*fields)
@@ -226,7 +295,7 @@ def _is_taken(descriptor: int, byte: int) -> bool:
     return bool(answer[3 if _IS_MAC else 0] != fcntl.F_UNLCK)
 
 
-def _lock(descriptor: int, kind: int, start: int, length: int) -> bool:
+def _lock(descriptor: int, kind: int, start: int, length: int = 1) -> bool:
     try:
         fcntl.fcntl(descriptor, _SET, _packed(kind, start, length))
     except OSError as error:
@@ -240,9 +309,9 @@ def _lock(descriptor: int, kind: int, start: int, length: int) -> bool:
     return True
 
 
-def _wait(descriptor: int, kind: int, start: int, length: int, until: float) -> bool:
+def _wait(lock: Callable[[], bool], until: float) -> bool:
     pause_s = _SHORTEST_PAUSE_S
-    while not _lock(descriptor, kind, start, length):
+    while not lock():
         if monotonic_s() >= until:
             return False
         stand_still(pause_s)
@@ -263,7 +332,7 @@ def hold_file(path: Path) -> FileLocks:
         real = os.path.realpath(path)
         file = identity_of(real)
         if file not in _held:
-            _held[file] = FileLocks(real)
+            _held[file] = WindowsLocks(real) if is_windows() else PosixLocks(real)
         _held[file].share()
         return _held[file]
 

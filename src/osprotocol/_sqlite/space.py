@@ -9,7 +9,7 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._sqlite.database import BUSY_MS
+from osprotocol._sqlite.database import BUSY_MS, set_busy_timeout
 
 _PAGES_AT_ONCE = 2_000
 _INCREMENTAL = 2
@@ -51,9 +51,9 @@ def _rewrite(connection: apsw.Connection, path: Path, has_workers: Callable[[], 
 
 def _truncate(connection: apsw.Connection) -> None:
     """The file shrinks at a checkpoint. If a long read is in the way of this one, a later one does it."""
-    connection.set_busy_timeout(_CHECKPOINT_PATIENCE_MS)
+    set_busy_timeout(connection, _CHECKPOINT_PATIENCE_MS)
     try:
         with contextlib.suppress(apsw.BusyError):
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
     finally:
-        connection.set_busy_timeout(BUSY_MS)
+        set_busy_timeout(connection, BUSY_MS)

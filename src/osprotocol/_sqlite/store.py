@@ -16,6 +16,7 @@ from typing import Any
 import apsw
 
 from osprotocol._foundation.clock import Clock
+from osprotocol._foundation.platform import system
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
 from osprotocol._sqlite.backup import backup
@@ -33,9 +34,10 @@ from osprotocol._sqlite.database import (
     open_connection,
     open_reader,
     prepare_folder,
+    retry_while_busy,
+    set_busy_timeout,
     set_durability,
     translated,
-    version_of,
 )
 from osprotocol._sqlite.locks import FileLocks, hold_file
 from osprotocol._sqlite.queries import DIALECT, QUERIES
@@ -120,10 +122,11 @@ class Store:
         self.after: Callable[[Transaction], None] = lambda transaction: None
         connection = self._connect()
         with translated(path), closed_on_error(connection):
-            version_of(connection)  # the first read creates the shared memory file, which `hold` locks
             self.locks = hold(path)
             self._folder_path = os.path.dirname(self.locks.path)
             try:
+                companions = [Path(f"{self.locks.path}-{kind}") for kind in ("wal", "shm")]
+                retry_while_busy(lambda: system.protect_like(path, companions))
                 upgrade(connection, path, self.locks)
                 warn_of_restate_copy(connection, path)
                 self._files = self._find_files()
@@ -297,11 +300,11 @@ class Store:
         try:
             connection = self._connected()
             self._take_turn(IMPATIENT_MS)
-            connection.set_busy_timeout(IMPATIENT_MS)
+            set_busy_timeout(connection, IMPATIENT_MS)
             try:
                 self._begin(connection, operations)
             finally:
-                connection.set_busy_timeout(BUSY_MS)
+                set_busy_timeout(connection, BUSY_MS)
         except apsw.BusyError:
             self._end_turn()
             return False

@@ -6,15 +6,14 @@ import contextlib
 import filecmp
 import logging
 import os
-import shlex
 import shutil
-import stat
 from pathlib import Path
 
 import apsw
 
+from osprotocol._foundation.platform import system
 from osprotocol._sqlite.backup import copy_into
-from osprotocol._sqlite.database import IN_USE, SCHEMA_VERSION, migrate, sync_folder, version_of
+from osprotocol._sqlite.database import IN_USE, SCHEMA_VERSION, migrate, retry_while_busy, version_of
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol.errors import EngineError, StorageFullError, StoreError
 
@@ -68,7 +67,7 @@ def _undo(file: Path, copy: Path | None) -> str:
     if copy is None:
         return f"No copy was kept, because {_WITHOUT_COPY} is set."
     return (
-        f"A copy of the old file is {shlex.quote(str(copy))}; delete it once you are sure to stay on this version. "
+        f"A copy of the old file is {system.quote(str(copy))}; delete it once you are sure to stay on this version. "
         f"To go back, stop all processes, remove {file.name}-wal and {file.name}-shm, and rename the copy to "
         f"{file.name}; all changes since the upgrade are then lost."
     )
@@ -84,7 +83,8 @@ def _keep_copy(connection: apsw.Connection, file: Path, version: int) -> Path:
         if free_bytes < size_bytes:
             raise NoRoomForCopyError(str(file), f"its copy needs {size_bytes} bytes, and {free_bytes} are free")
         _write_copy(file, partial)
-        copy = partial.rename(_name_for(partial, f"{file.name}.v{version}"))
+        copy = _name_for(partial, f"{file.name}.v{version}")
+        retry_while_busy(lambda: partial.replace(copy))
     except apsw.FullError as error:
         raise NoRoomForCopyError(str(file), f"the disk has no room for its copy of {size_bytes} bytes") from error
     except (OSError, apsw.Error) as error:
@@ -94,23 +94,17 @@ def _keep_copy(connection: apsw.Connection, file: Path, version: int) -> Path:
     finally:
         with contextlib.suppress(OSError):
             partial.unlink()
-    sync_folder(file.parent)
+    system.sync_folder(file.parent)
     return copy
 
 
 def _write_copy(file: Path, partial: Path) -> None:
-    original = file.stat()
-    partial.touch(mode=0o600, exist_ok=False)
+    system.create_private_file(partial)
     with contextlib.closing(apsw.Connection(str(partial))) as writing:
         # An incomplete copy is never used, so it needs no rollback journal.
         writing.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = FULL; PRAGMA fullfsync = 1").fetchall()
         copy_into(writing, file)
-    mode = stat.S_IMODE(original.st_mode)
-    try:
-        os.chown(partial, original.st_uid if os.geteuid() == 0 else -1, original.st_gid)
-    except PermissionError:
-        mode &= ~stat.S_IRWXG  # those rights were given to another group
-    partial.chmod(mode)
+    system.share_like(file, partial)
 
 
 def _name_for(partial: Path, stem: str) -> Path:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import shlex
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeAlias
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.invisible import escape_invisible
+from osprotocol._foundation.platform import system
 from osprotocol._values.redaction import redact_text
 from osprotocol.errors._wording import without_run_suffix
 
@@ -129,7 +129,7 @@ class Alerts:
             ("run %s of workflow %r failed: %s; see: %s logs %s", run_id, workflow, why, self.command, run_id),
             (
                 "%s more runs of workflow %r failed with %s; see: %s list --status failed --workflow %s",
-                *(workflow, what, self.command, shlex.quote(workflow)),
+                *(workflow, what, self.command, system.quote(workflow)),
             ),
             cause.error if is_new else None,
         )
@@ -151,7 +151,7 @@ class Alerts:
             ),
             (
                 "%s more cleanups of workflow %r did not finish; see: %s list --status cancelled --workflow %s",
-                *(workflow, self.command, shlex.quote(workflow)),
+                *(workflow, self.command, system.quote(workflow)),
             ),
         )
 

@@ -19,6 +19,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.readiness import TIMEOUT_S, Readiness
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.platform import system
 from osprotocol.cli.exits import CommandError, ExitCode
 
 _BEAT_S = 1.0
@@ -121,7 +122,7 @@ class HealthServer:
 
 
 class _Server(ThreadingTCPServer):
-    allow_reuse_address = True
+    allow_reuse_address = system.NEEDS_REUSEADDR
     daemon_threads = True
 
     def __init__(self, host: str, port: int, health: HealthServer) -> None:

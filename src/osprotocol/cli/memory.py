@@ -15,5 +15,5 @@ def share_memory() -> None:
     By default, glibc gives each thread a heap of its own. What one of them frees the others cannot use, so a server
     with live streams grew from 80 to 200 MB. Other C libraries have no such heaps.
     """
-    with contextlib.suppress(AttributeError, OSError):
+    with contextlib.suppress(AttributeError, OSError, TypeError):  # no such function, or no such library
         ctypes.CDLL(None).mallopt(_ARENA_MAX, 1)

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import logging
 import re
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from datetime import datetime, timedelta
 from typing import Any, TextIO
 
 from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol._foundation.invisible import escape_invisible, replace_invisible
+from osprotocol._foundation.platform import system
 from osprotocol._text.format import duration_parts
 from osprotocol._values.redaction import MASK
 from osprotocol.protocol._wire import Wire
@@ -47,15 +50,22 @@ def clean(text: object, *, lines: bool = False) -> str:
 
 def to_json(value: Any) -> str:
     """One line of JSON. What `clean` escapes is escaped here too, in JSON's own way, so it stays the same JSON."""
-    text = json.dumps(value.to_wire() if isinstance(value, Wire) else value, ensure_ascii=False, allow_nan=False)
+    wire = value.to_wire() if isinstance(value, Wire) else value
+    text = json.dumps(wire, ensure_ascii=_has_legacy_encoding(sys.stdout, sys.stderr), allow_nan=False)
     return Exact(replace_invisible(text, lambda character: json.dumps(character)[1:-1]))
+
+
+def _has_legacy_encoding(*streams: TextIO | None) -> bool:
+    """Whether one of them is not UTF-8, like a pipe on Windows. JSON then survives only as ASCII."""
+    encodings = {getattr(stream, "encoding", None) or "utf-8" for stream in streams}
+    return any(codecs.lookup(encoding).name != "utf-8" for encoding in encodings)
 
 
 def pretty(value: Any) -> str:
     """A result or payload for people: text as it is, anything else as indented JSON."""
     if isinstance(value, str):
         return clean(value, lines=True)
-    return clean(json.dumps(value, ensure_ascii=False, indent=2), lines=True)
+    return clean(json.dumps(value, ensure_ascii=_has_legacy_encoding(sys.stdout), indent=2), lines=True)
 
 
 def write_value(value: Any) -> None:
@@ -79,12 +89,25 @@ def say(text: str, level: int = logging.INFO) -> None:
 
 def write(text: str) -> None:
     """A line of data, on standard output, at once."""
-    print(for_terminal(text), flush=True)
+    with writing_output():
+        print(for_terminal(text), flush=True)
 
 
 def write_piece(text: str) -> None:
     """Data that goes on in the same line, on standard output, at once."""
-    print(for_terminal(text), end="", flush=True)
+    with writing_output():
+        print(for_terminal(text), end="", flush=True)
+
+
+@contextmanager
+def writing_output() -> Iterator[None]:
+    """Around a write to standard output: raises `BrokenPipeError` on every system if the reader is gone."""
+    try:
+        yield
+    except OSError as error:
+        if system.is_broken_pipe(error):
+            raise BrokenPipeError from None
+        raise
 
 
 def is_terminal(stream: TextIO | None) -> bool:

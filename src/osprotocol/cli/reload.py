@@ -7,17 +7,19 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from osprotocol._foundation.extras import require_extra
-from osprotocol._foundation.platform import STOP_SIGNALS
+from osprotocol._foundation.platform import STOP_SIGNALS, system
 from osprotocol.cli.output import say
+from osprotocol.cli.target import target_files
 
-_SUPERVISOR = "_OSP_RELOAD_SUPERVISOR"
-"""Set for the child: the process id of its supervisor."""
+_SUPERVISED = "_OSP_RELOAD_SUPERVISED"
 _CHECK_MS = 200
 
 Reload = Annotated[
@@ -26,9 +28,14 @@ Reload = Annotated[
 ]
 
 
+@cache
 def is_supervised() -> bool:
-    """Return whether this process is the child of `supervise`."""
-    return os.environ.get(_SUPERVISOR) == str(os.getppid())
+    """Return whether this process is the child of `supervise`, which can stop it from then on."""
+    # The programs of steps must not inherit it. The parent's id would not do: a launcher may stand in between.
+    if os.environ.pop(_SUPERVISED, None) is None:
+        return False
+    system.heed_supervisor()
+    return True
 
 
 def supervise(targets: list[str] | None) -> int:
@@ -56,7 +63,7 @@ def supervise(targets: list[str] | None) -> int:
     )
     for changed in changes:  # the first comes when the files are watched, so no edit after the start is missed
         if changed:
-            say(f"{', '.join(sorted({os.path.relpath(path) for _, path in changed})[:3])} changed; restarting")
+            say(f"{', '.join(sorted({_shown(Path(path)) for _, path in changed})[:3])} changed; restarting")
         if changed or child.process is None:
             child.stop()
             if not stop.is_set():
@@ -65,10 +72,15 @@ def supervise(targets: list[str] | None) -> int:
     return child.stop()
 
 
+def _shown(file: Path) -> str:
+    here = Path.cwd()
+    return os.path.relpath(file) if file.drive == here.drive else str(file)
+
+
 def _folders_of(targets: list[str]) -> list[Path]:
     """Return the working directory, and the folders of target files outside it."""
     here = Path.cwd()
-    files = [Path(name).resolve() for name in (one.partition(":")[0] for one in targets) if name.endswith(".py")]
+    files = [file.resolve() for file in target_files(targets)]
     return [here, *{file.parent for file in files if file.is_file() and not file.is_relative_to(here)}]
 
 
@@ -77,12 +89,13 @@ class _Child:
 
     def __init__(self) -> None:
         self.process: subprocess.Popen[bytes] | None = None
+        self._ask_to_stop: Callable[[], None] = lambda: None
         self._is_reported = False
 
     def start(self) -> None:
-        environment = {**os.environ, _SUPERVISOR: str(os.getpid())}
+        command, environment = [sys.executable, *sys.orig_argv[1:]], {**os.environ, _SUPERVISED: "1"}
         self._is_reported = False
-        self.process = subprocess.Popen([sys.executable, *sys.orig_argv[1:]], env=environment)
+        self.process, self._ask_to_stop = system.start_supervised(command, environment)
 
     def report_exit(self) -> None:
         if self.process is not None and not self._is_reported and self.process.poll() is not None:
@@ -93,6 +106,6 @@ class _Child:
         """Stop it in order, and return its exit code."""
         if self.process is None:
             return 0
-        self.process.terminate()  # harmless after the Ctrl-C that it got from the terminal
+        self._ask_to_stop()  # harmless after the Ctrl-C that it got from the terminal
         code = self.process.wait()
         return code if code >= 0 else 128 - code

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._client.engine_access import engine_of
-from osprotocol._foundation.platform import check_embedded
+from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.platform import check_sqlite, raise_descriptor_limit
 from osprotocol._foundation.urls import address_in_environment, is_postgres, is_server, path_of, without_line_end
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
@@ -75,7 +76,7 @@ class Session:
             return find_database(Path.cwd())
         if self.is_remote or self.is_shared or "\x00" in address:
             return None
-        check_embedded()
+        check_sqlite()
         return Path(path_of(address)).absolute()
 
     @asynccontextmanager
@@ -94,6 +95,8 @@ class Session:
                 "no-database",
                 ExitCode.NOT_FOUND,
             )
+        if worker and process_exit.is_ours:
+            raise_descriptor_limit()
         async with connect_hooked(self.url, worker=worker, **settings) as client:
             yield client
 

@@ -99,14 +99,20 @@ def _has_workflows(module: ModuleType | None) -> bool:
     return module is not None and bool(_own(module))
 
 
+def target_files(targets: Sequence[str]) -> list[Path]:
+    """Return the files that targets name, without importing them."""
+    return [Path(place) for place, _ in map(_split, targets) if place.endswith(".py")]
+
+
 def _split(target: str) -> tuple[str, str | None]:
     if "://" in target or (may_have_password(target) and not os.path.isfile(target.rpartition(":")[0])):
         raise CommandError(
             "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _CODE
         )
     place, sign, name = target.rpartition(":")
-    if not sign:
-        place, name = target, ""
+    is_colon_of_drive = os.path.splitdrive(target)[0] == f"{place}:" and name.endswith(".py")
+    if not sign or is_colon_of_drive:
+        place, sign, name = target, "", ""
     if not place or (sign and not name):
         raise CommandError(f"{target!r} is not a target; use module:workflow or file.py:workflow", _CODE)
     return place, name or None

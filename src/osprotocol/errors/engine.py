@@ -56,10 +56,16 @@ class UnreachableError(EngineError):
 
 
 class UnsupportedPlatformError(EngineError):
-    """The embedded engine does not support this operating system."""
+    """A feature does not work on this operating system."""
 
     code = "unsupported-platform"
-    _text = "the embedded engine needs Linux or macOS, not {where}; use a server instead: connect('http://HOST:PORT')"
+
+    def __str__(self) -> str:
+        system, elsewhere = ("Windows", "in WSL") if self.where == "win32" else (self.where, "on Linux")
+        return (
+            f"{self.detail or 'the embedded engine'} is not supported on {system}; run it {elsewhere}, and reach "
+            "its 'osp serve' from here with the HTTP client: connect('http://HOST:PORT')"
+        )
 
 
 class UnsupportedFilesystemError(EngineError):
@@ -73,10 +79,13 @@ class UntrustedDatabaseError(EngineError):
     """Other users can write to the database found in a parent folder, so their runs could execute as you."""
 
     code = "untrusted-database"
-    _text = (
-        "{where}: {detail}, so other people could start runs that execute as you; to use it anyway, "
-        "name it with --db {where}, OSP_URL or connect({where!r})"
-    )
+
+    def __str__(self) -> str:
+        argument = f'"{self.where}"' if " " in self.where else self.where  # every shell takes these quotes
+        return (
+            f"{self.where}: {self.detail}, so other people could start runs that execute as you; to use it anyway, "
+            f"name it with --db {argument}, OSP_URL or connect({self.where!r})"
+        )
 
 
 class StoreError(EngineError):

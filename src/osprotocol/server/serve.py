@@ -7,13 +7,15 @@ import errno
 import logging
 import socket
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, cast
 
 import uvicorn
 
-from osprotocol._foundation.tasks import start_task
+from osprotocol._foundation.platform import system
+from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._services.incidents.watch import IncidentWatch
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
@@ -22,6 +24,7 @@ from osprotocol.client import Client
 from osprotocol.errors import EngineError
 from osprotocol.server.app import create_app
 from osprotocol.server.channels.slack.socket import voting_in_slack
+from osprotocol.server.http import proactor
 from osprotocol.server.http.connections import Connections, max_connections
 from osprotocol.server.outbound.webhooks import WebhookSender
 from osprotocol.server.settings import ServerSettings
@@ -56,6 +59,7 @@ class _Server(uvicorn.Server):
         super().__init__(config)
         self.ready = asyncio.Event()
         self._all = connections
+        self._acceptors: list[asyncio.Task[None]] = []
 
     async def on_tick(self, counter: int) -> bool:
         if counter % _TICKS_PER_S == 0:
@@ -63,10 +67,17 @@ class _Server(uvicorn.Server):
         return await super().on_tick(counter)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        await super().startup(sockets)
+        if sockets and proactor.is_proactor():
+            await super().startup([])
+            shared = {"config": self.config, "server_state": self.server_state, "app_state": self.lifespan.state}
+            new_protocol = partial(self._all.protocol, **shared)
+            self._acceptors = [start_task(proactor.accept_forever(listening, new_protocol)) for listening in sockets]
+        else:
+            await super().startup(sockets)
         self.ready.set()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        await cancel_all(*self._acceptors)
         await stop_accepting(self.servers)
         await super().shutdown(sockets)
 
@@ -84,7 +95,8 @@ async def stop_accepting(servers: Sequence[asyncio.Server]) -> None:
     loop = asyncio.get_running_loop()
     for server in servers:
         for listening in server.sockets:
-            loop.remove_reader(listening.fileno())
+            with suppress(NotImplementedError):  # a proactor takes a connection and looks at it in one turn
+                loop.remove_reader(listening.fileno())
     for _ in range(_TURNS):
         await asyncio.sleep(0)
 
@@ -101,7 +113,7 @@ def listen(host: str, port: int) -> socket.socket:
         # With its protocol named, asyncio turns Nagle's algorithm off, which holds answers back for 40 ms.
         made = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
         try:
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, system.NEEDS_REUSEADDR)
             made.bind(address)
             made.listen()
             made.setblocking(False)
@@ -114,7 +126,7 @@ def listen(host: str, port: int) -> socket.socket:
         if error.errno == errno.EADDRINUSE:
             detail = "the port is already in use; choose another one with --port, or 0 for a free one"
         elif error.errno == errno.EACCES:
-            detail = "this user is not allowed to use this port; choose one above 1023 with --port"
+            detail = "this user is not allowed to use this port; choose another one above 1023 with --port"
         raise CannotListenError(f"{host}:{port}", detail) from None
 
 

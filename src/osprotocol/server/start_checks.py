@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
-import stat
 from collections.abc import Sequence
 from importlib.metadata import version
 from pathlib import Path
@@ -12,6 +10,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from osprotocol._foundation.clock import from_datetime
+from osprotocol._foundation.platform import system
 from osprotocol._http.address import is_loopback
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.app import _FIRST_SEGMENTS
@@ -78,7 +77,7 @@ def check_host_without_people(settings: ServerSettings, path: Path | None) -> No
     """
     if is_loopback(settings.host) or settings.provider is not None or settings.proxy is not None:
         return
-    there = "" if path is None else f" --db {shlex.quote(str(path))}"
+    there = "" if path is None else f" --db {system.quote(str(path))}"
     raise InvalidOptionError(
         "--host",
         f"{settings.host or 'every address'} is reachable from other machines, but no user can sign in yet; add one "
@@ -153,13 +152,12 @@ def _check_prefix(prefix: str) -> None:
 def _check_file(path: Path) -> list[str]:
     """Who reads the file has inputs, results and the key of forms; who writes it has everything."""
     try:
-        mode, folder = stat.S_IMODE(path.stat().st_mode), path.resolve().parent.stat().st_mode
+        access = system.access_to(path)
     except FileNotFoundError:
         return []
-    if mode & 0o007 and folder & 0o001:
-        raise InvalidOptionError(
-            "database", f"all users of this machine can open {path} (mode {mode:04o}); run 'chmod 600 {path}'"
-        )
-    if mode & 0o070 and folder & 0o010:
-        return [f"users of its group can open {path} (mode {mode:04o}); to prevent that, run 'chmod 600 {path}'"]
+    opening = f"can open {path} ({access.permissions})"
+    if access.is_open_to_all:
+        raise InvalidOptionError("database", f"all users of this machine {opening}; run: {access.remedy}")
+    if access.others:
+        return [f"{access.others} {opening}; to prevent that, run: {access.remedy}"]
     return []

@@ -12,12 +12,14 @@ from pathlib import Path
 from typing import Any, Self
 
 from osprotocol import _compat
+from osprotocol._blocking.background import close_clients
 from osprotocol._definition import hooks
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import Ids
-from osprotocol._foundation.platform import check_embedded
+from osprotocol._foundation.platform import check_sqlite
 from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.hosting.hosted import IdleChecks
+from osprotocol._sqlite.locks import is_held
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.engine import Engine
@@ -31,7 +33,7 @@ FOR_GOOD_MS = 86_400_000
 @cache
 def _empty_database() -> bytes:
     """Return the template of temporary databases: copying it is quicker than creating the tables."""
-    check_embedded()
+    check_sqlite()
     from osprotocol._sqlite.database import migrate, open_connection
 
     with tempfile.TemporaryDirectory(prefix="osprotocol-template-") as folder:
@@ -105,7 +107,8 @@ class VirtualClient(Client):
 
     async def _open_engine_here(self) -> Engine:
         if self._path is None:
-            self._folder = tempfile.TemporaryDirectory(prefix="osprotocol-test-")
+            # Windows cannot delete a database that the test itself has left open, which is no reason to fail it.
+            self._folder = tempfile.TemporaryDirectory(prefix="osprotocol-test-", ignore_cleanup_errors=True)
             self._path = Path(self._folder.name) / "runs.db"
             self._path.touch(mode=0o600)
             self._path.write_bytes(_empty_database())
@@ -152,6 +155,8 @@ class VirtualClient(Client):
             await super().close()
         finally:
             if self._folder is not None:
+                if is_held(str(self._path)):  # a blocking call may have connected by itself
+                    close_clients(self._target)
                 self._folder.cleanup()
 
     async def crash(self) -> None:

@@ -40,7 +40,7 @@ BUGS = (
         "the folder of a new database is not synced",
         "a power cut takes the whole database, which was there and confirmed things",
         _DATABASE,
-        "            sync_folder(folder.parent)\n",
+        "            system.sync_folder(folder.parent)\n",
         "",
         Cases("power_loss", 250),
         r"lost is what was told",

@@ -13,7 +13,7 @@ import apsw
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import Clock, SystemClock
 from osprotocol._sqlite.backend import SqliteBackend
-from osprotocol._sqlite.locks import FileLocks
+from osprotocol._sqlite.locks import PosixLocks
 from osprotocol._sqlite.store import Store
 from osprotocol._store.interface import CommitBatch
 from osprotocol._store.thread import DatabaseThread
@@ -75,7 +75,7 @@ class SimStore(Store):
             connection.set_wal_hook(lambda *_: apsw.SQLITE_IOERR)
 
 
-class SimLocks(FileLocks):
+class SimLocks(PosixLocks):
     """To the system all processes of a world are one, and each commits in one piece: only who lives has to be known."""
 
     def __init__(self, path: Path, workers: Counter[int]) -> None:

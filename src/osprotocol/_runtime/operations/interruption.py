@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 from concurrent.futures import BrokenExecutor
 
+from osprotocol._foundation.platform import system
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.redacted_errors import chain_of
 
 STOP_NOTICE_S = 2.0
 """How much later than a step's process the worker may learn of a signal that was sent to both."""
 _CHECK_EVERY_S = 0.05
-_TERMINATED = (-signal.SIGTERM, 128 + signal.SIGTERM)
-"""The second is the exit code of a shell whose command was terminated."""
 
 _is_interrupted = False
 
@@ -33,7 +31,7 @@ def may_come_from_sigterm(error: BaseException) -> bool:
     """Return whether an error, or one of its causes, says that a subprocess was terminated."""
     for cause in chain_of(error):
         code = vars(cause).get("returncode")
-        if isinstance(cause, BrokenExecutor) or (isinstance(code, int) and code in _TERMINATED):
+        if isinstance(cause, BrokenExecutor) or (isinstance(code, int) and code in system.STOPPED_EXIT_CODES):
             return True
     return False
 

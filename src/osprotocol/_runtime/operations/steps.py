@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any, NoReturn
 
 from osprotocol._definition.hooks import step_hooks
+from osprotocol._foundation.platform import check_posix
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.describe import Arguments, had_iterators, unpacked
@@ -165,6 +166,7 @@ async def _prepare(call: StepCall) -> Slots | None:
         await attempt.pass_boundary(call.branch, durable=False)
         attempt.journal.record(start_entry(call))
     if call.definition.options.process:
+        check_posix(f"process=True, as in step {call.name},")  # before the first try: no other would do better
         return attempt.worker.processes.slots
     if step_hooks:
         call.redefine(with_hooks(call.definition, tuple(step_hooks.values())))

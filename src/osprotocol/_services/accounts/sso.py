@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from shlex import quote
 from typing import NamedTuple
 
 from osprotocol._foundation import limits
+from osprotocol._foundation.platform import system
 from osprotocol._lifecycle.votes import identity
 from osprotocol._services.accounts.address_changes import follow_provider
 from osprotocol._services.accounts.users import check_groups, check_user_name, load_user
@@ -120,7 +120,7 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
         return None
     name = load_user(transaction, key).name
     if not is_reserved:
-        advice = f"osp user change {quote(name)} --account {quote(account.address)}"
+        advice = f"osp user change {system.quote(name)} --account {system.quote(account.address)}"
         problem = f"another user has this name or address. If it is the same person, an admin can run '{advice}'"
         raise NotPermittedError(account.address, "sign in", problem)
     transaction.execute("connect_user", key, address_identity, account.issuer, account.subject)
@@ -133,7 +133,7 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
     name, granted = account.address or "", tuple(role for role in ROLES if roles.get(role))
     user_identity, groups = check_user_name(name), _groups_of(account)
     if not roles:
-        advice = f"an admin can add this person with 'osp user add NAME --account {quote(name)}'"
+        advice = f"an admin can add this person with 'osp user add NAME --account {system.quote(name)}'"
         raise NotPermittedError(name, "sign in", advice)
     if "/" in name:
         raise InvalidNameError("user name", name[:40], "it contains a slash")

@@ -17,6 +17,7 @@ from osprotocol._engine.runs.deadlocks import DEADLOCK_REMEDY, explain_cycle
 from osprotocol._engine.views.schedules import split_schedule_problem
 from osprotocol._engine.views.workers import split_worker_problem
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
+from osprotocol._foundation.platform import system
 from osprotocol._services.incidents.incident import LASTING, Incident, Kind, Severity
 from osprotocol._services.incidents.silences import Silence
 from osprotocol._services.incidents.survey import Survey
@@ -383,5 +384,6 @@ def _growing_log(survey: Survey) -> Iterator[Incident]:
             "growing-log", "database", 1, None, "warning",
             f"SQLite's write-ahead log has grown by {survey.held_log_bytes / 1e6:,.0f} MB during a long read",
             "end the read transaction, or close its program; never delete the -wal file", "",
-            "it can fill the disk; 'lsof' on the database lists who has it open, such as a database browser or backup",
+            f"it can fill the disk; {system.OPEN_FILES_TOOL} lists who has the database open, "
+            "such as a database browser or backup",
         )  # fmt: skip

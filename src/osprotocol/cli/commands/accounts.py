@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from datetime import timedelta
 from typing import Annotated
 
@@ -11,6 +10,7 @@ import typer
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
+from osprotocol._foundation.platform import system
 from osprotocol.cli.commands.channels import read_addresses
 from osprotocol.cli.commands.requests import By
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -215,7 +215,7 @@ def _write_changed(session: Session, user: UserInfo, text: str) -> None:
     if user.stranded and not session.json:
         for one in user.stranded:
             write(clean(f"{one.request_id} of {one.workflow} is stranded: {one.problem}"))
-        say(f"to give these requests to another person: osp reassign {shlex.quote(user.name)} NEW")
+        say(f"to give these requests to another person: osp reassign {system.quote(user.name)} NEW")
 
 
 @command("disable", users)
@@ -301,7 +301,7 @@ async def token_create(
         owner = await services.users.find(token.user)
     session.write({**token.to_wire(), "token": secret}, secret)
     if owner is not None and owner.disabled:
-        enable = f"osp user change {shlex.quote(owner.name)} --enable"
+        enable = f"osp user change {system.quote(owner.name)} --enable"
         say(f"{owner.name} is disabled, so the token works only after: {enable}")
     if not session.json:
         say(f"acts for {clean(token.user)} as {', '.join(token.roles)}; save it now, it cannot be shown again")

@@ -12,7 +12,7 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol.cli.commands.accounts import audit
 from osprotocol.cli.exits import CommandError
-from osprotocol.cli.output import say
+from osprotocol.cli.output import say, writing_output
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import is_duration, moment
@@ -73,8 +73,9 @@ async def audit_export(
     async with session.connect() as client:
         found = counted(await _decisions(client, start, end))
         async for chunk in as_csv(found, delimiter or ",", None) if format == "csv" else as_ndjson(found):
-            sys.stdout.buffer.write(chunk)  # bytes, to bypass the platform's encoding and newline translation
-    sys.stdout.buffer.flush()
+            with writing_output():
+                sys.stdout.buffer.write(chunk)  # bytes, to bypass the platform's encoding and newline translation
+                sys.stdout.buffer.flush()
     if not session.json:
         period = "".join(
             f" {word} {at.astimezone().isoformat(' ', 'seconds')}"

@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from osprotocol._foundation.platform import system
 from osprotocol._values.attachments import attachments_in
 from osprotocol.cli.commands.runs import find
 from osprotocol.cli.exits import CommandError
@@ -36,6 +37,8 @@ async def download(
 
 
 def _save(data: bytes, preferred: Path) -> Path:
+    if system.is_device_name(preferred.name):
+        preferred = preferred.with_name(f"_{preferred.name}")
     numbered = (preferred.with_name(f"{preferred.stem} ({number}){preferred.suffix}") for number in count(2))
     try:
         path = next(path for path in chain([preferred], numbered) if not os.path.lexists(path))

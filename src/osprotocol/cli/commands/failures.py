@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import shlex
-
 from osprotocol._client.engine_access import engine_of
+from osprotocol._foundation.platform import system
 from osprotocol.cli.commands.runs import EndedSince, ended
 from osprotocol.cli.output import clean, say, short, when
 from osprotocol.cli.registry import OfWorkflow, WithLabel, command
@@ -35,7 +34,7 @@ async def failures(
     session.write_list(found.items, ("FAILURE", "RUNS", "LAST", "WORKFLOW", "ERROR"), _row, "no failures")
     if found.items and not session.json:
         first = found.items[0]
-        retry = f"osp retry --failure {first.id} --ended-since {shlex.quote(clean(since))}"
+        retry = f"osp retry --failure {first.id} --ended-since {system.quote(clean(since))}"
         say(_prices.RETRY)
         say(f"{found.runs} runs failed; to retry the {first.runs} of the first line: {retry}")
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from osprotocol._foundation.platform import system
 from osprotocol._text.format import listed
 from osprotocol.cli.commands.channels import address_text, channel_settings, read_addresses
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
@@ -106,7 +107,7 @@ def _report_ended_subscriptions(earlier: Reach, current: Reach) -> None:
 async def _subscribe_to_problems(services: Services, who: str) -> None:
     current = (await services.addresses.get(who)).addresses
     if not current:
-        raise CommandError(f"{who} has no address; add one, as in 'osp reach {who} mail=ADDRESS --problems'")
+        raise CommandError(f"{who} has no address; add one: osp reach {system.quote(who)} mail=ADDRESS --problems")
     subscribed = [one.model_copy(update={"problems": True}) for one in current]
     await services.addresses.set(who, subscribed, by=operating_system_user())
 

@@ -66,7 +66,7 @@ async def receiver_add(
     workflow = load_workflow(start).name if start is not None and (":" in start or start.endswith(".py")) else start
     secret = "" if sys.stdin is None else read_stdin_line().strip()
     if not secret:
-        raise CommandError(f"the secret is missing; pass it on standard input: osp receiver add {name} ... < FILE")
+        raise CommandError(f"the secret is missing; pass it on standard input: cat FILE | osp receiver add {name} ...")
     if scheme == "standard":
         key_of(secret)
     added = Receiver(name, scheme, secret, key, workflow)

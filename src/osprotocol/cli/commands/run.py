@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
 
@@ -12,6 +11,7 @@ import typer
 
 from osprotocol._definition.parameters import Arguments, named_by_shape
 from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
+from osprotocol._foundation.platform import system
 from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -241,7 +241,7 @@ async def _detach(session: Session, start: _Start) -> int:
         problem, options = "has this workflow", ""
         if (queue := start.workflow.run_options.queue or start.workflow.queue) != DEFAULT_QUEUE:
             problem, options = f"serves queue {queue!r}", f" --queue {queue}"
-        say(f"no running worker {problem}; start one with: osp worker {shlex.quote(clean(start.target))}{options}")
+        say(f"no running worker {problem}; start one with: osp worker {system.quote(clean(start.target))}{options}")
     return ExitCode.SUCCESS
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Sequence
 from typing import Any
 
@@ -11,6 +10,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._foundation import limits
 from osprotocol._foundation.encodings import BYTE_ORDER_MARK
+from osprotocol._foundation.platform import system
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, say, to_json, write
@@ -38,7 +38,7 @@ async def start_each(
         return ExitCode.SUCCESS
     for run_id in ids:
         write(run_id)
-    advice = "" if session.is_remote else f"; to execute them, start a worker: osp worker {shlex.quote(clean(target))}"
+    advice = "" if session.is_remote else f"; to execute them, start a worker: osp worker {system.quote(clean(target))}"
     say(f"{len(ids)} runs started{advice}")
     return ExitCode.SUCCESS
 

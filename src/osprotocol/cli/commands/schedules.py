@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from typing import Annotated, Any
 
 import typer
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._foundation.platform import system
 from osprotocol._lifecycle.ticks import zone_for_display, zone_named
 from osprotocol._schedule import Schedule
 from osprotocol.cli.commands.requests import By
@@ -95,7 +95,7 @@ async def schedule_add(
     session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
     if not session.json and not any(queue in one.queues if queue else workflow.name in one.workflows for one in alive):
         options = "" if (queue or workflow.queue) == DEFAULT_QUEUE else f" --queue {queue or workflow.queue}"
-        say(f"to start and execute its runs, start a worker: osp worker {shlex.quote(clean(target))}{options}")
+        say(f"to start and execute its runs, start a worker: osp worker {system.quote(clean(target))}{options}")
 
 
 @command("list", schedules)

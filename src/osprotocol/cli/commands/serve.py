@@ -11,7 +11,7 @@ from urllib.parse import quote
 import typer
 
 from osprotocol._foundation.clock import SystemClock, to_datetime
-from osprotocol._foundation.platform import check_embedded
+from osprotocol._foundation.platform import check_embedded, raise_descriptor_limit, system
 from osprotocol.cli.commands.channels import channel_settings
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.commands.sso import (
@@ -109,7 +109,7 @@ async def serve(
 
     Each option can also be set by a variable: --public-url by OSP_PUBLIC_URL. The command line takes precedence.
     """
-    check_embedded(needs_file_locks=not session.is_shared)
+    check_embedded(on_postgres=session.is_shared)
     from osprotocol.server.settings import ServerSettings
 
     settings = ServerSettings(
@@ -133,6 +133,7 @@ async def serve(
     if reload and not is_supervised():
         return supervise(targets)
     share_memory()
+    raise_descriptor_limit()
     selected = load_selection(targets)
     served = served_by(targets, selected, queue)
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
@@ -163,10 +164,8 @@ async def _serve(
     log_format: Format,
 ) -> None:
     from osprotocol._http.address import is_loopback
-    from osprotocol.server.http.connections import raise_descriptor_limit
     from osprotocol.server.serve import address_of, serving
 
-    raise_descriptor_limit()
     async with serving(client, services, settings) as bound, pruning(client, retention):
         address = address_of(bound)
         link = await _sign_in_link(services, address) if is_loopback(bound.host) else None
@@ -178,7 +177,8 @@ async def _serve(
             tell = say if log_format == Format.JSON else write
             tell(f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else ""))
             if link is not None and log_format == Format.JSON:  # a log is kept and shared, and the link is a secret
-                say(f"sign in with a link from 'osp user link {operating_system_user()} --address {address}'")
+                name = system.quote(operating_system_user())
+                say(f"to sign in, get a link: osp user link {name} --address {address}")
             elif link is not None:
                 write(f"sign in as {operating_system_user()} (once, within 10 minutes): {link}")
             say(f"database {session.location}")

@@ -11,7 +11,7 @@ import typer
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
-from osprotocol._foundation.platform import check_embedded
+from osprotocol._foundation.platform import check_embedded, check_posix
 from osprotocol.cli.celery import CELERY_GRACE, CeleryApp, attach_bridge, start_bridge
 from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.environment import ConfigurableCommand
@@ -86,14 +86,10 @@ async def worker(
 
     Each option can also be set by a variable: --grace by OSP_GRACE. The command line takes precedence.
     """
-    if session.is_remote:
-        raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
-    check_embedded(needs_file_locks=not session.is_shared)
+    _check_supported(session, celery)
     targets = or_project(targets)
-    if not (targets or celery) and has_app():
-        raise CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
     if not (targets or celery):
-        raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
+        raise _no_targets()
     if grace is None:
         grace = CELERY_GRACE if celery else DEFAULT_GRACE
     grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
@@ -127,6 +123,20 @@ async def worker(
                 if bridge is not None and interrupts.received is not None:
                     bridge.celery.tell("announce_stop", interrupts.received.name)
     return ExitCode.SUCCESS
+
+
+def _check_supported(session: Session, celery: str | None) -> None:
+    if session.is_remote:
+        raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
+    check_embedded(on_postgres=session.is_shared)
+    if celery:
+        check_posix("the Celery bridge")
+
+
+def _no_targets() -> CommandError:
+    if has_app():
+        return CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
+    return CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
 
 
 def _check_served(served: Served, recycle: int | None) -> None:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import shlex
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NoReturn
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import debugger
+from osprotocol._foundation.platform import system
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
@@ -180,7 +180,7 @@ class Follower:
                 self._unanswered_ids.add(wait.request_id)
                 if (wait.prompt or "").endswith(calls.SUFFIX):
                     continue  # programs make calls; the status line shows the wait
-                arguments = f"send {wait.prompt} VALUE --key {shlex.quote(wait.key or '')}"
+                arguments = f"send {wait.prompt} VALUE --key {system.quote(wait.key or '')}"
                 async with self._screen_lock:
                     self.display.hide()
                     run_id = wait.run_id or self.execution.id
@@ -194,12 +194,12 @@ class Follower:
         if self.session.is_remote:
             return f"continues on the server; see it with: {self._command(f'show {self.execution.id}')}"
         paused = [wait.run_id or self.execution.id for wait in self.execution.waiting_on if wait.kind == "paused"]
-        arguments = [f"resume {run_id}" for run_id in paused] + [f"worker {shlex.quote(self.target)}"]
+        arguments = [f"resume {run_id}" for run_id in paused] + [f"worker {system.quote(self.target)}"]
         return f"continues with: {'  and then: '.join(self._command(one) for one in arguments)}"
 
     def _command(self, arguments: str) -> str:
         """Return a command line that uses the same database."""
-        return f"osp {f'--db {shlex.quote(self.session.shown)} ' if self.session.url else ''}{arguments}"
+        return f"osp {f'--db {system.quote(self.session.shown)} ' if self.session.url else ''}{arguments}"
 
     # ------------------------------------------------------------------ answers
 

@@ -3,18 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import os
 import sys
-import threading
-from concurrent.futures import Future
 
-from osprotocol._foundation.platform import is_windows
+from osprotocol._foundation.platform import system
 from osprotocol.cli.output import clean
-
-_READ_BYTES = 4_096
-_reads: list[Future[bytes]] = []
-"""The read that a thread has begun, if any. It cannot be cancelled, so the next prompt takes it over."""
 
 
 class Terminal:
@@ -45,58 +37,13 @@ class Terminal:
     def discard_input(self) -> None:
         """Discard everything typed so far."""
         self._buffer = b""
-        if sys.platform == "win32":
-            import msvcrt
-
-            _reads[:] = [read for read in _reads if not read.done()]
-            while not _reads and msvcrt.kbhit():
-                msvcrt.getwch()
-        else:
-            import termios
-
-            with contextlib.suppress(termios.error):
-                termios.tcflush(sys.stdin.fileno(), termios.TCIFLUSH)
+        system.discard_input()
 
     async def _read_line(self, descriptor: int) -> str | None:
         while b"\n" not in self._buffer:
-            data = await (_read_in_thread if is_windows() else _read_when_ready)(descriptor)
+            data = await system.read_input(descriptor)
             if not data:
                 return None
             self._buffer += data
         line, _, self._buffer = self._buffer.partition(b"\n")
         return line.decode("utf-8", "replace").rstrip("\r")
-
-
-async def _read_when_ready(descriptor: int) -> bytes:
-    loop = asyncio.get_running_loop()
-    ready: asyncio.Future[None] = loop.create_future()
-    loop.add_reader(descriptor, _resolve, ready)
-    try:
-        await ready
-    finally:
-        loop.remove_reader(descriptor)
-    return os.read(descriptor, _READ_BYTES)
-
-
-def _resolve(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)
-
-
-async def _read_in_thread(descriptor: int) -> bytes:
-    """Read on Windows, whose event loop cannot watch a console."""
-    if not _reads:
-        _reads.append(Future())
-        _reads[0].set_running_or_notify_cancel()
-        threading.Thread(target=_read, args=(descriptor, _reads[0]), name="osprotocol-prompt", daemon=True).start()
-    await asyncio.wrap_future(_reads[0])
-    return _reads.pop().result()
-
-
-def _read(descriptor: int, outcome: Future[bytes]) -> None:
-    # Unlike `os.read`, this gives UTF-8 from a console; unlike `sys.stdin`, it holds no lock that the exit needs.
-    try:
-        with open(descriptor, "rb", buffering=0, closefd=False) as console:
-            outcome.set_result(console.read(_READ_BYTES))
-    except OSError as error:
-        outcome.set_exception(error)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from collections.abc import Mapping
 from datetime import datetime
 from pathlib import Path
@@ -17,6 +16,7 @@ import osprotocol
 from osprotocol._foundation.clock import from_datetime, to_datetime, to_iso
 from osprotocol._foundation.ids import short_id
 from osprotocol._foundation.invisible import mark_invisible
+from osprotocol._foundation.platform import system
 from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
@@ -123,7 +123,7 @@ environment.filters.update(
     duration=format.duration,
     listed=format.listed,
     share=format.share,
-    quoted=shlex.quote,
+    quoted=system.quote,
     thousands=lambda number: f"{number:,}",
 )
 environment.globals.update(

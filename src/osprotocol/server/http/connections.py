@@ -7,7 +7,6 @@ connections cost an attacker nothing, so they are evicted first when the server 
 from __future__ import annotations
 
 import logging
-import resource
 from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
@@ -16,6 +15,9 @@ import h11
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from osprotocol._foundation.clock import monotonic_s
+from osprotocol._foundation.platform import DESCRIPTORS as DESCRIPTORS  # released here, like the next
+from osprotocol._foundation.platform import raise_descriptor_limit as raise_descriptor_limit
+from osprotocol._foundation.platform import system
 from osprotocol.server.auth.rate_limit import address_of
 from osprotocol.server.http.middleware import ON_DISCONNECT
 
@@ -26,8 +28,6 @@ CONNECTIONS = 1_000
 """The maximum number of open connections. It is lower with few file descriptors, and higher with many live streams."""
 CLIENT_TIMEOUT_S = 40.0
 """How long a connection may wait for its client. The middleware's timeout and the idle timeout are shorter."""
-DESCRIPTORS = 65_536
-"""The file descriptor limit that a server requests. More is of no use, and subprocesses of steps would inherit it."""
 LOG_INTERVAL_S = 60.0
 
 _DESCRIPTION_BY_MESSAGE = {
@@ -236,17 +236,6 @@ class Connection(H11Protocol):
 
 def max_connections(extra_streams: int = 0) -> int:
     """Return how many connections the process can hold while leaving descriptors for its files."""
-    descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    descriptors = system.descriptor_limit()
     wanted = CONNECTIONS + max(extra_streams, 0)  # live streams beyond the default take no room from requests
-    return wanted if descriptors < 0 else min(wanted, descriptors // 2)
-
-
-def raise_descriptor_limit() -> None:
-    """Raise the process's limit on open files as far as the system allows, up to `DESCRIPTORS`."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, DESCRIPTORS)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
-        try:
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-        except (ValueError, OSError):  # macOS reports no limit but enforces one
-            _log.info("could not raise the limit of %d open files", soft)
+    return wanted if descriptors is None else min(wanted, descriptors // 2)
