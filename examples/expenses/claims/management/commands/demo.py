@@ -24,7 +24,7 @@ class Command(BaseCommand):
                 User.objects.create_user(name, f"{name}@example.com", password=name).groups.set(groups)
         print(f"Open http://127.0.0.1:{port} and sign in as ann, bob or cy. The password is the name.", flush=True)
 
-        for number in (signal.SIGTERM, signal.SIGHUP):
+        for number in (signal.SIGTERM, getattr(signal, "SIGHUP", signal.SIGINT)):  # Windows has no SIGHUP
             signal.signal(number, signal.default_int_handler)
         manage = [sys.executable, settings.BASE_DIR / "manage.py"]
         commands = (["runserver", str(port), "--noreload"], ["osp", "worker", "--queue", "default,mail"])
