@@ -48,7 +48,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
+.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image test-windows chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
 
 # `make help` lists the targets whose comment begins with ##, and `make help-all` also those with #.
 list_targets = awk -F ':.* $(1) ' '/^[a-z-]+:.* $(1) / { printf "  make %-$(2)s %s\n", $$1, $$2 }' Makefile
@@ -197,6 +197,10 @@ test-sign-in: setup # Test single sign-on in a browser, with an identity provide
 test-image: setup # Execute the commands of deploy/Dockerfile and compose.yaml without a container engine (needs root)
 	$(BIN)/pytest --set image $(SELECT)
 
+test-windows: setup # Install Wine and Python for Windows, and run the scenarios, the tutorial and a kill loop (needs micromamba)
+	@bash .ci/wine -m pytest --set windows $(or $(SELECT),tests/platforms/windows) $(PYTEST_ARGS)
+	PATH="$(abspath .windows)/powershell/bin:$$PATH" $(BIN)/pytest -q tests/platforms/windows/test_powershell.py
+
 chaos-postgres: setup # Kill, freeze and cut workers, servers and database nodes for five minutes, and check that nothing is lost
 	$(BIN)/python -m tests.postgres.chaos $(CHAOS_ARGS)
 
@@ -266,7 +270,7 @@ lock: # Write constraints.txt again, from the newest versions
 	@bash .ci/lock
 
 clean: # Remove the environment, caches and built packages
-	rm -rf $(VENV) .python .gate .lab .site .agents .celery .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
+	rm -rf $(VENV) .python .windows .gate .lab .site .agents .celery .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
 	find src tests examples benchmarks -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
 
 help-all: ## List all targets

@@ -73,6 +73,9 @@ def pytest_sessionfinish() -> None:
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     """Fails a test that blocks, at the line where it does. An async test that only waits has timed out before."""
 
+    if not hasattr(signal, "SIGALRM"):  # on Windows, faulthandler ends the process a little later
+        return (yield)
+
     def fail(*_: object) -> None:
         pytest.fail(f"the test still hangs here after {TEST_LIMIT_S:g} s")
 

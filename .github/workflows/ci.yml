@@ -1,4 +1,4 @@
-# Each job is a make target that runs on your machine too.
+# Each job is a make target that runs on your machine too; `windows` runs the tests of `make test-windows` without Wine.
 name: CI
 
 on:
@@ -38,6 +38,7 @@ jobs:
             3.11
           cache: pip
           cache-dependency-path: constraints.txt
+      - uses: mamba-org/setup-micromamba@v2 # for `make test-windows`
       - name: Install the programs that tests need
         run: |
           sudo apt-get update
@@ -67,3 +68,25 @@ jobs:
           cache: pip
           cache-dependency-path: constraints.txt
       - run: make test
+
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 60
+    env:
+      TZ: NST3:30NDT # the same zone, as Windows' C library spells it
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.14"]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+          cache: pip
+          cache-dependency-path: constraints.txt
+      - run: python -m venv .venv
+      - run: .venv\Scripts\pip install -c constraints.txt -e '.[mcp,reload]' -r tests/platforms/windows/requirements.txt
+      - run: .venv\Scripts\python -m pytest -n auto tests/platforms/windows

@@ -1,6 +1,5 @@
 """The versions of Celery on which the scenarios run. The newest is in ``.venv``, and each other in a folder."""
 
-import fcntl
 import os
 import subprocess
 import sys
@@ -38,6 +37,8 @@ def _install(version: str) -> str:
     folder.mkdir(parents=True, exist_ok=True)
     stamp = folder / ".installed"
     with (folder / ".installing").open("w") as lock:
+        import fcntl  # on Windows, the gate's plugin imports this module too
+
         fcntl.flock(lock, fcntl.LOCK_EX)  # pytest's workers arrive together
         if not stamp.exists():
             install = [sys.executable, "-m", "uv", "-q", "pip", "install", "-p", sys.executable]

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from tests.files import ROOT
 
-SETS = ("agents", "long", "postgres", "counts", "image", "provider", "slow", "quick")
+SETS = ("windows", "agents", "long", "postgres", "counts", "image", "provider", "slow", "quick")
 """A test is in the first of these that it has as a mark. Without any, it is quick."""
 
 MARK_BY_FOLDER = {
@@ -15,6 +15,7 @@ MARK_BY_FOLDER = {
     ROOT / "tests/examples": "slow",
     ROOT / "tests/lab": "slow",
     ROOT / "tests/typing": "slow",
+    ROOT / "tests/platforms/windows": "windows",
     ROOT / "tests/postgres": "postgres",
 }
 
