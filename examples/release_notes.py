@@ -338,32 +338,28 @@ class TerminalFrontend:
 
 
 async def read_line() -> str:
-    """A line from the terminal; the loop, and so the run, goes on until there is something to read.
+    """A line from the terminal; the loop, and so the run, goes on meanwhile.
 
     Raises:
         EOFError: the terminal was closed, or Ctrl-D was pressed.
     """
-    await key_pressed()
-    text = sys.stdin.readline()
+    if sys.platform == "win32":  # its event loop cannot watch a console
+        return await asyncio.to_thread(input)
+    loop = asyncio.get_running_loop()
+    line: asyncio.Future[str] = loop.create_future()
+
+    def typed() -> None:
+        if not line.done():
+            line.set_result(sys.stdin.readline())
+
+    loop.add_reader(sys.stdin.fileno(), typed)
+    try:
+        text = await line
+    finally:
+        loop.remove_reader(sys.stdin.fileno())
     if not text:
         raise EOFError("no more answers")
     return text
-
-
-async def key_pressed() -> None:
-    """Wait for Enter; on Windows, whose event loop cannot watch a console, for the first key."""
-    if sys.platform == "win32":
-        import msvcrt
-
-        while not msvcrt.kbhit():  # noqa: ASYNC110
-            await asyncio.sleep(0.05)
-    else:
-        loop, typed = asyncio.get_running_loop(), asyncio.Event()
-        loop.add_reader(sys.stdin.fileno(), typed.set)
-        try:
-            await typed.wait()
-        finally:
-            loop.remove_reader(sys.stdin.fileno())
 
 
 async def accompany(execution: Execution[ReleaseNotes], frontend: PlainFrontend | TerminalFrontend) -> None:

@@ -26,10 +26,10 @@ _SIGNATURES_BY_LIBRARY: dict[str, dict[str, tuple[Any, ...]]] = {
         "GetConsoleMode": (_BOOL, _HANDLE, _POINTER),
         "GetCurrentProcess": (_HANDLE,),
         "GetDriveTypeW": (_DWORD, _TEXT),
-        "GetNumberOfConsoleInputEvents": (_BOOL, _HANDLE, _POINTER),
         "GetSystemTimePreciseAsFileTime": (None, _POINTER),
         "LocalFree": (_POINTER, _POINTER),
         "LockFileEx": (_BOOL, _HANDLE, _DWORD, _DWORD, _DWORD, _DWORD, _POINTER),
+        "PeekConsoleInputW": (_BOOL, _HANDLE, _POINTER, _DWORD, _POINTER),
         "ReadConsoleInputW": (_BOOL, _HANDLE, _POINTER, _DWORD, _POINTER),
         "ReleaseMutex": (_BOOL, _HANDLE),
         "UnlockFileEx": (_BOOL, _HANDLE, _DWORD, _DWORD, _DWORD, _POINTER),
@@ -316,15 +316,21 @@ def is_console(handle: int) -> bool:
 
 def read_key(console: int) -> bytes | None:
     """Return the next UTF-16 code units that were typed, without waiting; None if there are none."""
-    record, pending = _KeyRecord(), _DWORD()
-    _call("GetNumberOfConsoleInputEvents", console, byref(pending))
-    for _ in range(pending.value):
+    record = _KeyRecord()
+    while _has_event(console):
         _call("ReadConsoleInputW", console, byref(record), 1, byref(_DWORD()))
         # A character that the keyboard lacks comes with the release of Alt, also when it is pasted.
         is_typed = record.type == _KEY_EVENT and (record.is_down or record.virtual_key == _VK_MENU)
         if is_typed and record.character:
             return bytes(record.character.to_bytes(2, "little") * record.repeats)
     return None
+
+
+def _has_event(console: int) -> bool:
+    # Not GetNumberOfConsoleInputEvents, for which Wine does not look at a Unix terminal.
+    found = _DWORD()
+    _call("PeekConsoleInputW", console, byref(_KeyRecord()), 1, byref(found))
+    return found.value > 0
 
 
 def discard_keys(console: int) -> None:
