@@ -105,6 +105,7 @@ async def test_killed_workers_lose_no_step_and_repeat_only_those_in_flight(deskt
             workers[-1].kill()
             desktop.write("go", "")
             workers.append(desktop.open("osp", "worker", "flows.py"))
+            workers[-1].expect("Ctrl-C")
             results += await asyncio.gather(*(run.result for run in started))
             (desktop.folder / "go").unlink()
     workers[-1].kill()
