@@ -1,6 +1,7 @@
 """What can be checked about Windows without it. The folder `windows` has the tests that need it."""
 
 import re
+import signal
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -8,6 +9,7 @@ import pytest
 
 from osprotocol._foundation.systems import win32, windows
 from osprotocol._sqlite import database
+from osprotocol.cli import interrupt
 from tests.files import ROOT, own_files
 
 SOURCE = ROOT / "src/osprotocol"
@@ -83,6 +85,16 @@ def test_a_rename_outlasts_a_virus_scanner(retry_while_busy):
 def test_a_rename_that_keeps_failing_raises(retry_while_busy):
     with pytest.raises(PermissionError):
         retry_while_busy(Mock(side_effect=PermissionError))
+
+
+@pytest.mark.parametrize(("is_supervised", "presses"), [(True, 2), (False, 1)])
+def test_the_ctrl_c_behind_a_supervisors_sigterm_is_not_a_second_one(monkeypatch, is_supervised, presses):
+    monkeypatch.setattr(interrupt, "is_supervised", lambda: is_supervised)
+    interrupts = interrupt.Interrupts()
+    interrupts.received, interrupts._stop_at_once = signal.SIGTERM, Mock()
+    for _ in range(presses):
+        interrupts._on_signal(signal.SIGINT, None)
+    assert interrupts._stop_at_once.call_count == 1
 
 
 def files_with(pattern):

@@ -16,6 +16,7 @@ from osprotocol._foundation.exit import CLEANUP_S, process_exit
 from osprotocol._foundation.platform import STOP_SIGNALS
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
+from osprotocol.cli.reload import is_supervised
 
 _SHOW_CURSOR = b"\x1b[?25h\r"
 _DAY_S = 86_400
@@ -44,6 +45,8 @@ class Interrupts:
         self.must_stop = asyncio.Event()
         self.on_question: Callable[[], None] = lambda: None
         self.last_words = ""
+        # The supervisor of --reload answers Ctrl-C with a SIGTERM, which can arrive before that Ctrl-C itself.
+        self._may_trail_sigterm = is_supervised()
         self._before: dict[signal.Signals, Any] = {}
 
     def __enter__(self) -> Self:
@@ -75,7 +78,9 @@ class Interrupts:
             say(f"stopping; running steps have {time} to finish, press Ctrl-C again to stop immediately")
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
-        if self.received is not None and number == signal.SIGINT:
+        if number == signal.SIGINT and self._may_trail_sigterm:
+            self._may_trail_sigterm = False
+        elif self.received is not None and number == signal.SIGINT:
             self._stop_at_once()
             return
         if self.received is not None and not self.is_asking:
