@@ -1,4 +1,7 @@
-"""Runs a command in this process's console, and presses the keys that `desktop.Window` sends to standard input."""
+"""Runs a command in this process's console, and presses the keys that `desktop.Window` sends to standard input.
+
+At the end of that input, it kills itself and all processes that the command has started.
+"""
 
 import ctypes
 import json
@@ -9,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import Future, ThreadPoolExecutor
 
 KEY_EVENT = 1
 
@@ -33,27 +37,36 @@ def press(keys, keyboard):
             call("WriteConsoleInputW", keyboard, struct.pack("HiHHHHI", KEY_EVENT, is_down, 1, 0, 0, unit, 0), 1)
 
 
-def obey(keyboard, screen):
-    for after, keys in map(json.loads, sys.stdin):
-        while after not in text_on(screen):
-            time.sleep(0.02)  # a screen tells nobody that it has changed
-        if keys == "\x03":
-            ctypes.windll.kernel32.GenerateConsoleCtrlEvent(signal.CTRL_C_EVENT, 0)
-        else:
-            press(keys, keyboard)
+def obey(after, keys, keyboard, screen):
+    while after not in text_on(screen):
+        time.sleep(0.02)  # a screen tells nobody that it has changed
+    if keys == "\x03":
+        ctypes.windll.kernel32.GenerateConsoleCtrlEvent(signal.CTRL_C_EVENT, 0)
+    else:
+        press(keys, keyboard)
 
 
 def main():
     command, is_interactive = json.loads(sys.argv[1])
-    ctypes.windll.kernel32.SetConsoleCtrlHandler(None, False)  # who started the tests may have Ctrl-C ignored
+    kernel, this_process = ctypes.windll.kernel32, ctypes.c_void_p(-1)
+    job = kernel.CreateJobObjectW(None, None)
+    assert kernel.AssignProcessToJobObject(job, this_process)
+    kernel.SetConsoleCtrlHandler(None, False)  # who started the tests may have Ctrl-C ignored
     signal.signal(signal.SIGINT, lambda *_: None)
+
+    def read_orders():
+        typist = ThreadPoolExecutor(1)
+        for line in sys.stdin:
+            typist.submit(obey, *json.loads(line), keyboard, screen).add_done_callback(Future.result)
+        kernel.TerminateJobObject(job, 1)
+
     with open("CONIN$", "rb", buffering=0) as keyboard, open("CONOUT$", "wb", buffering=0) as screen:
         errors = screen if is_interactive else sys.stdout
         process = subprocess.Popen(command, stdin=keyboard, stdout=sys.stdout, stderr=errors)
-        threading.Thread(target=obey, args=(keyboard, screen), daemon=True).start()
+        threading.Thread(target=read_orders, daemon=True).start()
         code = process.wait()
         os.write(1, f"{text_on(screen)!a}\n[exit code {code}]\n".encode())
-        os._exit(0)
+        kernel.TerminateJobObject(job, 0)
 
 
 if __name__ == "__main__":

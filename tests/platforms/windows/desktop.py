@@ -66,16 +66,11 @@ class Window:
 
     def kill(self):
         """End all of its processes, as the Task Manager does."""
-        import psutil  # only installed for Windows
-
-        if self._console.poll() is None:
-            for process in reversed(psutil.Process(self._console.pid).children(recursive=True)):
-                with contextlib.suppress(psutil.NoSuchProcess, psutil.AccessDenied):  # it has ended, or is ending
-                    process.kill()
+        self._console.stdin.close()
         self._reader.join(PATIENCE_S)
         assert self._has_ended, "a process still has its output open"
-        with self._console:
-            self._console.kill()
+        self._console.stdout.close()
+        self._console.wait(PATIENCE_S)
 
 
 class Desktop(contextlib.ExitStack):
