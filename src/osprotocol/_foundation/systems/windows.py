@@ -12,6 +12,7 @@ import stat
 import subprocess
 import sys
 import threading
+import time
 import unicodedata
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import ExitStack, aclosing
@@ -42,6 +43,7 @@ _READ_RIGHTS = 0x1 | 0x8000_0000
 """To read data, and GENERIC_READ."""
 _DEVICE = re.compile(r"(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[1-9¹²³]) *(\..*)?", re.IGNORECASE)
 
+_NEEDED_RESOLUTION_S = 1e-6
 _STOP_MUTEX = "_OSP_STOP_MUTEX"
 """Set for a supervised process: the name of the mutex that its supervisor holds until it is to stop."""
 _PLAIN_ARGUMENT = re.compile(r"[\w./\\][\w./\\:=+-]*", re.ASCII)
@@ -149,8 +151,9 @@ def sync_folder(folder: Path) -> None:
 # ---------------------------------------------------------------------- this process
 
 
-def finer_clock() -> Callable[[], int]:
-    return win32.time_ns  # before Python 3.13, `time.time_ns` advances only every 16 ms
+def finer_clock() -> Callable[[], int] | None:
+    is_coarse = time.get_clock_info("time").resolution > _NEEDED_RESOLUTION_S  # 16 ms before Python 3.13
+    return win32.time_ns if is_coarse else None
 
 
 def descriptor_limit() -> int | None:
