@@ -26,7 +26,10 @@ import pandas as pd
 import pytest
 
 from osprotocol import Context, Retry, current_step, step, testing, workflow
+from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import InvalidOptionError, RunFailedError, StepFailedError
+from osprotocol.testing.client import drop
+from osprotocol.testing.trials import Trial
 from osprotocol.workflow import Workflow, known_workflows
 
 pytestmark = pytest.mark.slow
@@ -558,3 +561,28 @@ async def test_it_works_under_cprofile_and_leaves_that_on() -> None:
         before = sys.getprofile()
         assert await testing.verify(profiled) == 7
         assert sys.getprofile() is before
+
+
+@workflow(name="verify.quiet")
+async def quiet(ctx: Context) -> None:
+    await ctx.sleep(1)
+
+
+async def test_a_simulated_crash_is_not_an_error_for_the_log(caplog, monkeypatch) -> None:
+    """On a busy machine, the writer hears of the crashed commit after the restart has begun, and reports its error."""
+    errors, on_group = [], Trial._on_group
+
+    def note_errors(trial, group):
+        errors.extend(operation.error for operation in group.operations if operation.error)
+        on_group(trial, group)
+
+    monkeypatch.setattr(Trial, "_on_group", note_errors)
+    monkeypatch.setattr("osprotocol.testing.trials.drop", drop_when_drained)
+    await testing.verify(quiet)
+    ErrorLog().report("cannot store a change", errors[0])
+    assert "cannot store a change" not in caplog.text
+
+
+async def drop_when_drained(engine) -> None:
+    await engine.writer.drain()
+    await drop(engine)

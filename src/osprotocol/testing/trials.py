@@ -25,7 +25,7 @@ from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode
 from osprotocol.client import Client
-from osprotocol.errors import LimitExceededError, RunError, StoreError
+from osprotocol.errors import EngineClosedError, LimitExceededError, RunError
 from osprotocol.testing.client import FOR_GOOD_MS, drop
 from osprotocol.testing.clock import START, VirtualClock
 from osprotocol.testing.leaves import Leaves, leaves_of
@@ -205,7 +205,7 @@ class Trial:
         """Note where the process could crash, and crash if this is where it is to.
 
         Raises:
-            StoreError: it has crashed, so this is not stored.
+            EngineClosedError: it has crashed, so this is not stored.
         """
         self.engine.worker.claimer.claim_newly_ready(transaction)
         points = []
@@ -220,7 +220,7 @@ class Trial:
             return  # whoever starts the run or answers it is another process
         if self._is_frozen or self._crash_at in points:
             self._is_frozen, self._crash_at = True, None
-            raise StoreError(str(self.path), "the process has crashed")
+            raise EngineClosedError  # unlike an error of the store, this one is never logged
         for point in points:
             if point is points[0] or (point.type == "step.completed" and point.name not in self._named):
                 self.points.append(point)
