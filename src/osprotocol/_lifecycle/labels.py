@@ -10,7 +10,7 @@ No other Python code knows these names, but some SQL has to:
 
 - ``runs_view`` on PostgreSQL hides all three, and shows the title as a column.
 - The triggers that fill the table ``labels`` skip the title.
-- The text search, ``mentions`` in each store's `Dialect`, skips the inherited names and the name ``=queue``.
+- The text search, ``mentions`` in each store's `Dialect`, skips the inherited names, and uses `searchable_name`.
 """
 
 from __future__ import annotations
@@ -111,3 +111,8 @@ class RunLabels:
         """Return these labels and those of another run, to be passed on in turn. Our own values take precedence."""
         names = _RESERVED.join({**passed_on, **self.inherited})
         return RunLabels({**passed_on, **self._stored, _INHERITED: names})
+
+
+def searchable_name(column: str) -> str:
+    """Return SQL for the name of an entry as the text search sees it. Of the queue, only the value can match."""
+    return f"CASE {column} WHEN '{_QUEUE}' THEN '' ELSE {column} END"
