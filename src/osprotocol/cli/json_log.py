@@ -99,7 +99,7 @@ class _JsonStream(io.TextIOBase):
     def write_line(self, line: str, stream: TextIO | None = None) -> None:
         """Write JSON as it is."""
         stream = stream or self.stream
-        if not line.isascii() and (stream.encoding or "utf-8").lower() != "utf-8":
+        if not line.isascii() and output.has_legacy_encoding(stream):
             line = "".join(one if one.isascii() else json.dumps(one)[1:-1] for one in line)
         with self._lock, suppress(OSError, ValueError):  # the stream is closed
             stream.write(line + "\n")

@@ -51,11 +51,11 @@ def clean(text: object, *, lines: bool = False) -> str:
 def to_json(value: Any) -> str:
     """One line of JSON. What `clean` escapes is escaped here too, in JSON's own way, so it stays the same JSON."""
     wire = value.to_wire() if isinstance(value, Wire) else value
-    text = json.dumps(wire, ensure_ascii=_has_legacy_encoding(sys.stdout, sys.stderr), allow_nan=False)
+    text = json.dumps(wire, ensure_ascii=has_legacy_encoding(sys.stdout, sys.stderr), allow_nan=False)
     return Exact(replace_invisible(text, lambda character: json.dumps(character)[1:-1]))
 
 
-def _has_legacy_encoding(*streams: TextIO | None) -> bool:
+def has_legacy_encoding(*streams: TextIO | None) -> bool:
     """Whether one of them is not UTF-8, like a pipe on Windows. JSON then survives only as ASCII."""
     encodings = {getattr(stream, "encoding", None) or "utf-8" for stream in streams}
     return any(codecs.lookup(encoding).name != "utf-8" for encoding in encodings)
@@ -65,7 +65,7 @@ def pretty(value: Any) -> str:
     """A result or payload for people: text as it is, anything else as indented JSON."""
     if isinstance(value, str):
         return clean(value, lines=True)
-    return clean(json.dumps(value, ensure_ascii=_has_legacy_encoding(sys.stdout), indent=2), lines=True)
+    return clean(json.dumps(value, ensure_ascii=has_legacy_encoding(sys.stdout), indent=2), lines=True)
 
 
 def write_value(value: Any) -> None:
