@@ -156,7 +156,7 @@ class FileLocks(ABC):
         """Around closing the last connection of a store: if nobody else here has one, SQLite is alone and tidies up."""
         with _opening:
             self._stores -= 1
-            is_last = self._stores == 0 and self._give_way()
+            is_last = self._stores == 0 and self._allow_cleanup()
             try:
                 yield
             finally:
@@ -166,7 +166,7 @@ class FileLocks(ABC):
                     self.close()
 
     @abstractmethod
-    def _give_way(self) -> bool:
+    def _allow_cleanup(self) -> bool:
         """Give up what would keep SQLite from tidying up. Return False if the descriptors have to stay open."""
 
     @abstractmethod
@@ -201,7 +201,7 @@ class WindowsLocks(FileLocks):
     def reading(self) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext()
 
-    def _give_way(self) -> bool:
+    def _allow_cleanup(self) -> bool:
         return True
 
     def close(self) -> None:
@@ -263,7 +263,7 @@ class PosixLocks(FileLocks):
                 if not self._readers:
                     _lock(self._memory, fcntl.F_UNLCK, *_MARKS)
 
-    def _give_way(self) -> bool:
+    def _allow_cleanup(self) -> bool:
         # To close a descriptor takes the locks of connections that the program has made itself.
         if _connections_to(self.path) > 1:
             return False

@@ -133,7 +133,7 @@ async def serve(
     if reload and not is_supervised():
         return supervise(targets)
     share_memory()
-    raise_descriptor_limit()
+    raise_descriptor_limit()  # also without a worker, since each connection takes a descriptor
     selected = load_selection(targets)
     served = served_by(targets, selected, queue)
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
