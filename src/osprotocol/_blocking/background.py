@@ -289,6 +289,17 @@ class Background:
             paused.acquire(timeout=_PAUSE_S)
         return resumed
 
+    def halt(self) -> None:
+        """Stop the thread for good between two callbacks of the loop, where it is in none of gevent's greenlets."""
+        halted = held_lock()
+
+        def wait_forever() -> None:
+            halted.release()
+            held_lock().acquire()
+
+        self.loop.call_soon_threadsafe(wait_forever, context=Context())
+        halted.acquire(timeout=_CLOSE_S)
+
 
 _starting = unpatched("RLock")()
 _backgrounds: list[Background] = []
@@ -332,6 +343,24 @@ def close_clients(only: Target | None = None) -> None:
         one.close(only)
 
 
+class _ExitHook:
+    """Closes the clients at exit. Under gevent it also halts their threads, once no `atexit` function can need them.
+
+    Python kills a thread that still runs after that, and killing one inside a greenlet corrupts the heap.
+    """
+
+    _must_halt = False
+
+    def __call__(self) -> None:
+        self._must_halt = has_green_threads()
+        close_clients()
+
+    def __del__(self) -> None:
+        # `atexit` frees its functions when it has called them all, including those registered before this one.
+        while self._must_halt and _backgrounds:
+            _backgrounds.pop().halt()
+
+
 def _before_fork() -> None:
     _starting.acquire()
     _paused.extend(one.pause() for one in _backgrounds)
@@ -353,4 +382,4 @@ def _after_fork_in_child() -> None:
 # The last hook is called first. The modules imported above take locks before a fork, which the loop may still need.
 at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent)
 after_any_fork(_after_fork_in_child)
-atexit.register(close_clients)
+atexit.register(_ExitHook())
