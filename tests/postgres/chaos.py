@@ -22,9 +22,9 @@ from pathlib import Path
 
 import psycopg
 
-from benchmarks.suite import page
 from osprotocol import Client, Request, __version__, connect
 from osprotocol.errors import EngineError
+from tests.files import ROOT
 from tests.lab.forked_kills import People
 from tests.lab.kill_ledger import Books, Told, contradictions
 from tests.lab.report import tested_commit
@@ -35,12 +35,15 @@ from tests.processes.programs import Ledger, note
 from tests.served import EVERY_ROLE
 from tests.services.opening import services_of
 
+sys.path.append(str(ROOT / "benchmarks"))  # last, since its agents.py would hide the SDK
+from suite import page
+
 _RUNS = 300
 """At least, however long that takes."""
 _SLOWNESS = 20
 _VOTES_AT_ONCE = 3
 _CUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
-_PAGE = Path(__file__).resolve().parents[2] / "docs" / "guarantees.md"
+_PAGE = ROOT / "docs" / "guarantees.md"
 _log = logging.getLogger("chaos")
 
 
