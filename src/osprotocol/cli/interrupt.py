@@ -13,7 +13,7 @@ from typing import Any, Self
 
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import CLEANUP_S, process_exit
-from osprotocol._foundation.platform import STOP_SIGNALS
+from osprotocol._foundation.platform import STOP_SIGNALS, system
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.reload import is_supervised
@@ -56,6 +56,7 @@ class Interrupts:
 
         self._note_interruption = note_interruption
         self._loop = asyncio.get_running_loop()
+        system.silence_signal_wakeups()
         for number in STOP_SIGNALS:
             if signal.getsignal(number) is signal.SIG_IGN:
                 continue  # as `nohup` and shells want it for what runs in the background

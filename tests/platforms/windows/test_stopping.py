@@ -115,3 +115,23 @@ async def test_killed_workers_lose_no_step_and_repeat_only_those_in_flight(deskt
     assert len(calls) == rounds * runs * length, "each step ran, and always with the same key"
     assert set(repeats_by_run.values()) <= {1}
     assert "quick_check found no problems" in desktop.osp("doctor")
+
+
+BUSY_WAKEUP_SOCKET = """
+import asyncio, contextlib, signal
+from osprotocol.cli.interrupt import Interrupts
+
+async def main():
+    with Interrupts(may_ask=True) as interrupts:
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                asyncio.get_running_loop()._csock.send(bytes(65536))
+        signal.raise_signal(signal.SIGINT)
+        await interrupts.came.wait()
+
+asyncio.run(main())
+"""
+
+
+def test_a_ctrl_c_prints_no_traceback_if_the_loop_is_already_being_woken(desktop):
+    assert desktop.run("python", "-c", BUSY_WAKEUP_SOCKET).stderr == ""

@@ -109,6 +109,9 @@ class System(Protocol):
     def heed_supervisor(self) -> None:
         """In a process of `start_supervised`, let `ask_to_stop` reach us."""
 
+    def silence_signal_wakeups(self) -> None:
+        """On the main thread's event loop: print no traceback for a signal whose wake-up of the loop was needless."""
+
     # ------------------------------------------------------------------ the terminal
 
     def quote(self, argument: str) -> str:

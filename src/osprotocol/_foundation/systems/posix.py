@@ -202,6 +202,10 @@ def heed_supervisor() -> None:
     """The system delivers its signal."""
 
 
+def silence_signal_wakeups() -> None:
+    """None is needless here: asyncio learns from each one which signal came."""
+
+
 # ---------------------------------------------------------------------- the terminal
 
 

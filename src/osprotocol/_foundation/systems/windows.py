@@ -184,6 +184,13 @@ def heed_supervisor() -> None:
     threading.Thread(target=wait_for_stop, name="osprotocol-supervisor", daemon=True).start()
 
 
+def silence_signal_wakeups() -> None:
+    # The loop's socket rejects a byte when it is full, and under Wine also while another thread sends one.
+    # Either way the loop wakes, and the signal's handler runs.
+    descriptor = signal.set_wakeup_fd(-1)
+    signal.set_wakeup_fd(descriptor, warn_on_full_buffer=False)
+
+
 # ---------------------------------------------------------------------- the terminal
 
 
