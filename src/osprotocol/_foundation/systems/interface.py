@@ -110,7 +110,10 @@ class System(Protocol):
         """In a process of `start_supervised`, let `ask_to_stop` reach us."""
 
     def silence_signal_wakeups(self) -> None:
-        """On the main thread's event loop: print no traceback for a signal whose wake-up of the loop was needless."""
+        """Turn off the warning about a failed write to the event loop's wake-up socket, where that loses no signal.
+
+        Call it on the main thread, while the loop runs.
+        """
 
     # ------------------------------------------------------------------ the terminal
 

@@ -203,7 +203,7 @@ def heed_supervisor() -> None:
 
 
 def silence_signal_wakeups() -> None:
-    """None is needless here: asyncio learns from each one which signal came."""
+    """Keep the warning: asyncio receives its signals through this socket, so a failed write loses one."""
 
 
 # ---------------------------------------------------------------------- the terminal
