@@ -11,6 +11,7 @@ POSSIBLE = [scenario for scenario in SCENARIOS if scenario.needs <= HttpHarness.
 # Functions do not travel: who starts a run over HTTP cannot give it any (contract, section 9).
 NOT_OVER_HTTP = {
     "a_client_leaves_callbacks_to_a_worker",
+    "one_of_several_workers_calls_a_callback",
     "a_client_calls_the_callbacks_that_a_dead_worker_left",
     "a_client_calls_callbacks_while_their_queue_has_no_worker",
     "a_worker_without_the_should_retry_of_a_start_warns",

@@ -52,6 +52,25 @@ async def a_client_leaves_callbacks_to_a_worker(h: Harness) -> None:
     assert calls == ["worker pending", "worker in-progress", "worker completed"]
 
 
+@scenario(9, CALLBACKS, SEVERAL_CLIENTS)
+async def one_of_several_workers_calls_a_callback(h: Harness) -> None:
+    """A workflow's callback is called once, however many workers see the change."""
+    calls = list[str]()
+
+    async def flow(ctx: Context) -> str:
+        return "done"
+
+    defined = h.define(flow, options=RunOptions(on_complete=calls.append))
+    other = await h.connect()
+    started = await h.start(defined)
+    await h.result(await other.get(started.id))
+    await h.result(started)
+    await h.settle()
+    await other.close()
+    await h.client.close()
+    assert calls == ["done"], f"the callback was called {len(calls)} times"
+
+
 @scenario(9, CALLBACKS, SEVERAL_CLIENTS, CRASH)
 async def a_client_calls_the_callbacks_that_a_dead_worker_left(h: Harness) -> None:
     """Before a client closes, it makes the calls that a worker had not begun when it died."""

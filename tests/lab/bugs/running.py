@@ -188,8 +188,8 @@ BUGS = (
         "_engine/worker/callbacks.py",
         "return [is_ours[event] for event in events]",
         "return [True for event in events]",
-        Cases("forked_kills", 1, first=1),
-        r"a callback was called again",
+        Node(_SENTENCE.format("one_of_several_workers_calls_a_callback", "parking")),
+        r"the callback was called 2 times",
     ),
     Bug(
         "a run's log has no end",
