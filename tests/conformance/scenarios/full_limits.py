@@ -455,13 +455,19 @@ async def prune_keeps_a_child_that_a_later_retry_continues(h: Harness) -> None:
 
     flow = _limited(h, Limit(1), parent)
     run, holder = await h.start(flow), await h.start(flow)
-    for _ in range(2):
+    for _ in range(4):
         await run.cancel()
         await h.advance(1)
         run = await run.retry()
-    await h.client.prune(older_than=timedelta(0))
+    for _ in range(2):  # the first must leave the retries that connect the first run with the newest
+        await h.client.prune(older_than=timedelta(0))
+    assert await h.client.retry_many(status="cancelled") == []
     await holder.cancel()
     assert await _statuses(h, run) == ["awaiting"]
+    await run.cancel()
+    await h.advance(1)
+    await h.client.prune(older_than=timedelta(0))
+    assert not (await h.client.runs()).items
 
 
 @scenario(1)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
@@ -185,6 +186,27 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
 
 
 def _needed_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:
+    """Return a run that needs the family, or an earlier one that only this family connects with later retries."""
+    families = chain([family], _earlier_families(transaction, family))
+    return next(filter(None, (_dependent_of(transaction, one, before) for one in families)), None)
+
+
+def _earlier_families(transaction: Transaction, family: set[int]) -> Iterator[set[int]]:
+    """For a retry that was itself retried, yield the families before it. Without it, they would look never retried."""
+    top = next((state for state in map(transaction.state, family) if state.parent not in family), None)
+    earlier = _predecessor(transaction, top) if top is not None and top.successor else None
+    while earlier is not None:
+        yield {key for key, _, _ in transaction.rows("family", earlier.key)}
+        earlier = _predecessor(transaction, earlier)
+
+
+def _predecessor(transaction: Transaction, state: RunState) -> RunState | None:
+    """Return the run whose successor this one is."""
+    origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
+    return origin if origin is not None and origin.successor == state.id else None
+
+
+def _dependent_of(transaction: Transaction, family: set[int], before: int | None) -> str | None:
     """Return an unfinished run outside the family that continues or started a member, and may read its results.
 
     When pruning runs that ended `before` an instant, also a newer run whose retry would continue a child in the family.
@@ -269,10 +291,9 @@ def _heirs(transaction: Transaction, deleted: Sequence[RunState]) -> list[tuple[
 
 def _forget_successor(members: set[int], transaction: Transaction, member: int) -> None:
     """Clear the successor of the run from which a member was retried or forked, if that run remains."""
-    state = transaction.state(member)
-    origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
-    if origin is not None and origin.key not in members and origin.successor == state.id:
-        transaction.apply(origin.key, c.ForgetSuccessor())
+    earlier = _predecessor(transaction, transaction.state(member))
+    if earlier is not None and earlier.key not in members:
+        transaction.apply(earlier.key, c.ForgetSuccessor())
 
 
 def touch(transaction: Transaction) -> None:
