@@ -2,6 +2,7 @@
 
 import gc
 import random
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -14,6 +15,7 @@ from osprotocol._sqlite.transaction import SqliteTransaction
 from osprotocol._store.transaction import Transaction
 from tests.lab import simulation
 from tests.lab.harness import Tally
+from tests.lab.sim import world
 
 _HINTS = ("oldest_message", "runs_of_key", "has_kept_parts")
 """They are asked about the time before the transaction."""
@@ -65,6 +67,8 @@ def with_dry_runs(patch):
         execute(real, query, *arguments)
         unnoticed.extend((query, need) for need, rows in before.items() if read(real, need) != rows)
 
+    # `gc.unfreeze` moves a world's objects to the oldest generation.
+    patch.setattr(world, "close_unbegun_coroutines", partial(world.close_unbegun_coroutines, generation=None))
     patch.setattr(Store, "commit", noting)
     for name, method in (("run", run), ("for_each", for_each), ("execute", checked)):
         patch.setattr(SqliteTransaction, name, method)

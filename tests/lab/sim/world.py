@@ -30,9 +30,9 @@ _COLLECT_EVERY = 64
 _numbers = itertools.count(1)
 
 
-def _close_unbegun_coroutines() -> None:
+def close_unbegun_coroutines(generation: int | None = 0) -> None:
     """Keep Python from warning of them later. While the collector is off, its youngest objects are a world's."""
-    for young in gc.get_objects(generation=0):
+    for young in gc.get_objects(generation):
         if type(young) is CoroutineType and inspect.getcoroutinestate(young) == inspect.CORO_CREATED:
             young.close()
 
@@ -244,7 +244,7 @@ class World:
                     node.die()
                     node.bury()
                 if not gc.isenabled():
-                    _close_unbegun_coroutines()
+                    close_unbegun_coroutines()
         finally:
             sys.unraisablehook = hook
         self._close_dead()
