@@ -106,6 +106,36 @@ async def a_child_that_cleaned_up_is_not_begun_anew(h: Harness) -> None:
 
 
 @scenario(7)
+async def a_retry_continues_the_second_of_two_equal_children(h: Harness) -> None:
+    """The first has completed. The second was cancelled, and keeps its steps."""
+
+    @h.workflow
+    async def child(ctx: Context) -> None:
+        await ctx.step(h.note, "charge")
+        await ctx.wait_for_approval("Ship?")
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.run(child)
+        await ctx.run(child)
+
+    async def approve() -> None:
+        await h.settle()
+        (request,) = (await h.client.requests()).items
+        await request.approve(by="ann")
+        await h.settle()
+
+    cancelled = await h.start(flow)
+    await approve()
+    await cancelled.cancel()
+    await h.settle()
+    retried = await cancelled.retry()
+    await approve()
+    await h.result(retried)
+    assert h.ledger == ["charge", "charge"]
+
+
+@scenario(7)
 async def a_second_retry_asks_again_in_child_runs(h: Harness) -> None:
     """What a second retry does again was approved once: in child runs too it is asked for again."""
     shaky = Shaky(h, 1)

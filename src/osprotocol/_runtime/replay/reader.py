@@ -220,6 +220,8 @@ class JournalReader:
 
     def _take_reused(self, event: Event, called: Recorded, known: Recorded | None) -> Recorded | None:
         """Remove and return the reusable record whose outcome an event has taken, if there is one."""
+        if self._is_inherited and event.type == "child.started":
+            return None  # it is a copy, and an equal child run among the reusable ones belongs to another call
         is_open = known is None or (known.is_in_doubt and (called.name, called.digest) in known.accepted)
         was_executed = event.started_at is not None
         if is_open and not was_executed and event.type in _MAY_REUSE:
