@@ -3,6 +3,7 @@
 import pytest
 
 from osprotocol import Context, Retry, RunOptions, RunStatus
+from osprotocol.errors import ChildFailedError
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 
 CHILDREN = 4
@@ -26,7 +27,7 @@ async def failing_at_the_end(ctx, child):
     for _ in range(CHILDREN):
         try:
             await ctx.run(child, "same")
-        except Exception as error:
+        except ChildFailedError as error:
             errors.append(error)
     if errors:
         raise errors[0]
