@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import sys
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import ContextVar
@@ -22,7 +23,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
 from osprotocol._runtime.core.cancellation import Straggler
-from osprotocol._runtime.core.cleanup import application_frames
+from osprotocol._runtime.core.cleanup import application_frames, is_in_cleanup
 from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
 from osprotocol._runtime.core.gate import QUIET_ROUNDS
 from osprotocol._runtime.core.groups import stop
@@ -33,8 +34,9 @@ from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
+from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.state.snapshots import Snapshot
-from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
+from osprotocol.errors import ChildFailedError, EngineClosedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running
 
 _QUIET_S = 0.01
@@ -44,6 +46,10 @@ _GRACE_S = 5.0
 _SIGNALS = 3
 _REJECTIONS = 64
 _PAUSE_S = 0.1
+_SKIPPED_CLEANUP = (
+    "the code in ctx.host ended before one of its tasks, so the rest of that task's cleanup is skipped; check what it "
+    "has left behind, and wait for all tasks, as asyncio.gather(..., return_exceptions=True) does"
+)
 
 
 hosting = cast("ContextVar[Hosted | None]", hosted_code)
@@ -85,6 +91,7 @@ class Hosted:
         self._callers: set[asyncio.Task[Any] | None] = set()
         self.may_continue = True
         self.is_over = False
+        self._has_code_ended = self._has_skipped_cleanup = False
         self._activity_count, self._active_at = 0, 0.0
         self._end_activity: Callable[[], None] | None = None
         self._timer: asyncio.Handle | None = None
@@ -142,7 +149,7 @@ class Hosted:
         """Wait until the code and its operations have ended. Return the signal that ended them, if any."""
         attempt, signal = self.attempt, None
         while True:
-            is_finished = task.done() and not self._waits_for_cleanup()
+            is_finished = self._has_code_ended = task.done() and not self._waits_for_cleanup()
             if is_finished and not self._open:
                 return signal
             if is_finished and (signal is not None or self._stop is not None or not self._exposed):
@@ -178,7 +185,24 @@ class Hosted:
             self.attempt.cancellation.note_error(error)  # nothing awaits the task any more
         self._wake()
 
+    def _report_skipped_cleanup(self) -> None:
+        """Log it once per run. The line goes with the run's records, since a failed commit drops ordinary lines."""
+        state = self.claim.state
+
+        def write(transaction: Transaction) -> None:
+            if not transaction.rows("log_with_message", state.key, _SKIPPED_CLEANUP):
+                transaction.log(LogRow(state.key, transaction.now, "error", _SKIPPED_CLEANUP, state.attempt))
+
+        is_new = self.attempt.cursor.is_caught_up and not self._has_skipped_cleanup
+        if not is_new:
+            return
+        self._has_skipped_cleanup = True
+        with suppress(EngineClosedError):  # the task may have outlived the client too
+            self.attempt.out.transact(write)
+
     def _withdraw_all(self) -> None:
+        if any(is_in_cleanup(application_frames(task)) for task in self._callers if task is not None):
+            self._report_skipped_cleanup()
         for branch, group in list(self._open.items()):
             self._withdraw(branch, group)
 
@@ -384,6 +408,9 @@ class Hosted:
             raise WrongTaskError(call[0], location_of(call), here.name)
         if self.is_over or self.attempt.claim.is_over or self._branch.is_stopped:
             self._rejections += 1
+            is_cleaning_up = isinstance(sys.exception(), asyncio.CancelledError)
+            if self._has_code_ended and is_cleaning_up:  # and not because the run is parked
+                self._report_skipped_cleanup()
             raise asyncio.CancelledError("the run no longer runs here")
 
     # ------------------------------------------------------------ idle detection
