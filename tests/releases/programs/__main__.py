@@ -17,6 +17,8 @@ _PATIENCE_S = 200
 _IS_FIRST = not hasattr(osprotocol.Context, "continue_with")
 _SUBJECTS_OF_THE_FOURTH = ("stops", "unions", "sets", "positions", "conversations", "queues")
 _SUBJECTS_OF_THE_FIFTH = ("watching", "late_results", "kills", "cleanups")
+_FINISHED_LAST = ("cancelled_afterwards",)
+"""A cleanup has ten seconds. On a busy machine, replaying all other runs beside it takes longer."""
 
 
 def load(modules):
@@ -53,13 +55,19 @@ async def finish_one(client, name, run_id):
     return await SCENARIOS[name][1](client, await client.get(run_id))
 
 
+async def finish_together(client, runs):
+    finishing = [asyncio.wait_for(finish_one(client, *run), _PATIENCE_S) for run in runs.items()]
+    results = await asyncio.gather(*finishing, return_exceptions=True)
+    results = [{"raised": repr(one)} if isinstance(one, Exception) else one for one in results]
+    return dict(zip(runs, results, strict=True))
+
+
 async def finish(url, stored):
     settings = load(stored["modules"])
+    first = dict(stored["runs"])
+    last = {name: first.pop(name) for name in _FINISHED_LAST if name in first}
     async with osprotocol.connect(url, durability="off", **settings) as client:
-        finishing = [asyncio.wait_for(finish_one(client, *run), _PATIENCE_S) for run in stored["runs"].items()]
-        results = await asyncio.gather(*finishing, return_exceptions=True)
-    results = [{"raised": repr(one)} if isinstance(one, Exception) else one for one in results]
-    result_by_name = dict(zip(stored["runs"], results, strict=True))
+        result_by_name = await finish_together(client, first) | await finish_together(client, last)
     print(json.dumps({"results": result_by_name, "effects": sorted(EFFECTS), "payments": sorted(PAYMENTS)}))
 
 
