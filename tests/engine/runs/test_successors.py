@@ -199,3 +199,18 @@ async def test_a_retry_does_not_go_on_without_a_child_that_another_retry_has_tak
         await second.resume()
         await client.clock.advance(1)
         assert [(await one.refresh()).status for one in (first, second)] == ["awaiting", "failed"]
+
+
+async def test_a_prune_checks_each_earlier_retry_once():
+    runs, asked = 10, []
+    async with testing.connect(autojump=False) as client:
+        run = await order.start()
+        for _ in range(runs - 1):
+            await run.wait()
+            run = await run.retry()
+        await run.wait()
+        await client.clock.advance(1)
+        client._engine.store._writer.set_exec_trace(lambda cursor, sql, bindings: not asked.append(sql))
+        assert await client.prune(older_than=0) == runs
+    # Each family is read for its own sake, and as the predecessor of others.
+    assert runs <= sum("FROM family" in sql for sql in asked) <= 2 * runs

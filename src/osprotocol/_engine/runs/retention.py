@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import chain
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
@@ -59,10 +58,11 @@ _log = logging.getLogger("osprotocol")
 
 def delete(transaction: Transaction, asked: list[tuple[RunState, Acting | None]]) -> list[Exception | None]:
     """Remove final runs and their children, each for a person. Return why a run stays, or None."""
+    dependents = _Dependents()
 
     def check(transaction: Transaction, one: tuple[RunState, Acting | None]) -> set[int] | Exception:
         try:
-            return _deletable_family(transaction, one[0].key, one[0].id, one[1])
+            return _deletable_family(transaction, one[0].key, one[0].id, one[1], dependents)
         except OSProtocolError as error:
             if isinstance(error, transaction.failures):
                 raise
@@ -86,7 +86,9 @@ def delete(transaction: Transaction, asked: list[tuple[RunState, Acting | None]]
     return outcomes
 
 
-def _deletable_family(transaction: Transaction, key: int, run: str, who: Acting | None) -> set[int]:
+def _deletable_family(
+    transaction: Transaction, key: int, run: str, who: Acting | None, dependents: _Dependents
+) -> set[int]:
     """Return the keys of a run and its children.
 
     Raises:
@@ -102,7 +104,7 @@ def _deletable_family(transaction: Transaction, key: int, run: str, who: Acting 
             raise InvalidTransitionError(run_id, "delete", "not final", "it has not ended; cancel it first")
     members = {member for member, _, _ in family}
     transaction.preload(members)
-    dependent = _needed_by(transaction, members)
+    dependent = dependents.find(transaction, members)
     if dependent is not None:
         raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
     if transaction.is_dry:
@@ -144,7 +146,7 @@ def _remove_unneeded(
     transaction.preload(candidates)
     transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
     ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
-    dependents = transaction.for_each(partial(_needed_by, before=before), ended)
+    dependents = transaction.for_each(_Dependents(before).find, ended)
     members = {key for family, dependent in zip(ended, dependents, strict=True) if dependent is None for key in family}
     if members:
         _audit_decisions(transaction, members, who)
@@ -185,19 +187,39 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
         raise outcome
 
 
-def _needed_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:
-    """Return a run that needs the family, or an earlier one that only this family connects with later retries."""
-    families = chain([family], _earlier_families(transaction, family))
-    return next(filter(None, (_dependent_of(transaction, one, before) for one in families)), None)
+class _Dependents:
+    """Finds the runs that need families. It remembers earlier retries, so use it only until something is deleted.
 
+    Args:
+        before: when pruning, the instant before which runs count as old.
+    """
 
-def _earlier_families(transaction: Transaction, family: set[int]) -> Iterator[set[int]]:
-    """For a retry that was itself retried, yield the families before it. Without it, they would look never retried."""
-    top = next((state for state in map(transaction.state, family) if state.parent not in family), None)
-    earlier = _predecessor(transaction, top) if top is not None and top.successor else None
-    while earlier is not None:
-        yield {key for key, _, _ in transaction.rows("family", earlier.key)}
-        earlier = _predecessor(transaction, earlier)
+    def __init__(self, before: int | None = None) -> None:
+        self._before = before
+        self._dependent_by_key: dict[int, str | None] = {}  # of a run's family, or of one that it is a retry of
+
+    def find(self, transaction: Transaction, family: set[int]) -> str | None:
+        """Return a run that needs the family, or an earlier one that only this family connects with later retries."""
+        if (dependent := _dependent_of(transaction, family, self._before)) is not None:
+            return dependent
+        top = next((state for state in map(transaction.state, family) if state.parent not in family), None)
+        if top is None or not top.successor:
+            return None
+        # Without this retry, the runs before it would look never retried.
+        return self._find_before(transaction, top)
+
+    def _find_before(self, transaction: Transaction, retry: RunState) -> str | None:
+        """Check each predecessor once, however many retries of its chain are asked about."""
+        unchecked, earlier = list[int](), _predecessor(transaction, retry)
+        while earlier is not None and earlier.key not in self._dependent_by_key:
+            unchecked.append(earlier.key)
+            earlier = _predecessor(transaction, earlier)
+        dependent = None if earlier is None else self._dependent_by_key[earlier.key]
+        for key in reversed(unchecked):
+            if dependent is None:
+                dependent = _dependent_of(transaction, set(transaction.keys("family", key)), self._before)
+            self._dependent_by_key[key] = dependent
+        return dependent
 
 
 def _predecessor(transaction: Transaction, state: RunState) -> RunState | None:
