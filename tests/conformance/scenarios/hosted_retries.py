@@ -2,8 +2,8 @@
 
 import asyncio
 
-from osprotocol import Retry, RunOptions, step
-from tests.conformance.scenarios.harness import CRASH, Latch, Shaky
+from osprotocol import Retry, RunOptions, Timeout, step
+from tests.conformance.scenarios.harness import CLOCK, CRASH, Latch, Shaky
 from tests.conformance.scenarios.scenario import scenario
 
 
@@ -97,3 +97,68 @@ async def a_fork_asks_again_in_hosted_code(h):
     await h.until(lambda: fork.requests)
     await fork.approve(by="ann")
     assert (await h.result(fork), h.ledger) == ("prepare", ["prepare"])
+
+
+async def _waiting_for_all(h, options=None):
+    """Start a run that follows the advice for a skipped cleanup. One task has failed, and the other holds a lock."""
+    shaky = Shaky(h, 1)
+
+    async def work(ctx):
+        try:
+            await ctx.wait_for_message("go", str, key="work")
+        finally:
+            await ctx.step(h.note, "unlock")
+
+    @h.workflow
+    async def agent(ctx):
+        async def framework():
+            for result in await asyncio.gather(work(ctx), ctx.step(shaky.step), return_exceptions=True):
+                if isinstance(result, BaseException):
+                    raise result
+
+        await ctx.host(framework())
+
+    execution = await h.start(agent, options=options)
+    await h.until(lambda: shaky.tries)
+    await h.settle()
+    return execution
+
+
+async def _cleanups(h, execution):
+    """Return the run's final status, how often the cleanup ran, and what the log says about it."""
+    await h.until(lambda: execution.status.is_final)
+    return execution.status, h.ledger.count("unlock"), [line for line in await h.log(execution) if "cleanup" in line]
+
+
+@scenario(7, CRASH)
+async def gather_that_waits_for_all_cleans_up_and_then_fails(h):
+    """The failure is not hidden, even if the process dies between it and the cleanup."""
+    execution = await _waiting_for_all(h)
+    await h.restart()
+    await h.client.send("go", "sent", key="work")
+    assert await _cleanups(h, await h.again(execution)) == ("failed", 1, [])
+
+
+@scenario(7)
+async def gather_that_waits_for_all_cleans_up_after_a_cancel(h):
+    """The earlier failure does not end the wait for the other task."""
+    execution = await _waiting_for_all(h)
+    await execution.cancel()
+    assert await _cleanups(h, execution) == ("cancelled", 1, [])
+
+
+@scenario(7, CLOCK)
+async def gather_that_waits_for_all_cleans_up_after_a_timeout(h):
+    """The timeout cancels the run."""
+    timeout = Timeout(ms=60_000, on_timeout="cancel", clock="wall")
+    execution = await _waiting_for_all(h, RunOptions(timeout=timeout))
+    await h.advance(61)
+    assert await _cleanups(h, execution) == ("cancelled", 1, [])
+
+
+@scenario(7)
+async def a_retry_of_gather_that_waits_for_all_repeats_only_the_failure(h):
+    """The cleanup has finished, and does not run again."""
+    execution = await _waiting_for_all(h, RunOptions(retry=Retry(attempts=1, delay_ms=0)))
+    await h.client.send("go", "sent", key="work")
+    assert await _cleanups(h, execution) == ("completed", 1, [])

@@ -48,7 +48,8 @@ _REJECTIONS = 64
 _PAUSE_S = 0.1
 _SKIPPED_CLEANUP = (
     "the code in ctx.host ended before one of its tasks, so the rest of that task's cleanup is skipped; check what it "
-    "has left behind, and wait for all tasks, as asyncio.gather(..., return_exceptions=True) does"
+    "has left behind, and wait for all tasks: pass return_exceptions=True to asyncio.gather, then raise the errors "
+    "that it returns"
 )
 
 
