@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Awaitable
 from contextvars import ContextVar
 from functools import partial
 from unittest.mock import patch
@@ -12,6 +13,7 @@ from osprotocol import current_context
 from osprotocol._runtime.hosting import hosted as hosting
 from osprotocol.context import Context
 from osprotocol.errors import NoClientError, RunFailedError, StepFailedError, WrongTaskError
+from osprotocol.execution import Execution
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import step
 from tests.conformance.scenarios.harness import CLOCK, CRASH, Harness, Latch, Shaky
@@ -557,3 +559,59 @@ async def hosted_code_that_swallows_its_cancellation_leaves_memory(h: Harness) -
     execution = await h.again(execution)
     await execution.respond("blue")
     assert await h.result(execution) == "blue"
+
+
+async def _cancelled_after_a_crash(h: Harness, cleanup: Latch) -> Execution[None]:
+    """Cancel a run whose worker died in the first step of a task, in nested hosted code, and start another worker."""
+    locking = Latch()
+
+    async def work(ctx: Context) -> None:
+        try:
+            await ctx.step(locking.step)
+        finally:
+            await ctx.step(h.note, "unlock")
+
+    async def framework(inner: Awaitable[None]) -> None:
+        await asyncio.gather(inner)
+
+    async def agent(ctx: Context) -> None:
+        await ctx.host(framework(work(ctx)))
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        try:
+            await ctx.host(framework(agent(ctx)))
+        finally:
+            await ctx.step(cleanup.step)
+
+    execution = await h.start(flow)
+    await h.until(locking.reached.is_set)
+    await h.crash(h.client)
+    h.client = await h.connect(worker=False)
+    await (await h.again(execution)).cancel()
+    await h.client.close()
+    h.client = await h.connect()
+    await h.until(cleanup.reached.is_set)
+    return execution
+
+
+@scenario(2, CRASH)
+async def a_cancel_after_a_crash_lets_hosted_tasks_reach_their_steps(h: Harness) -> None:
+    """A step that the crash interrupted has left no record, but may have had its effect."""
+    cleanup = Latch()
+    cleanup.opened.set()
+    execution = await h.again(await _cancelled_after_a_crash(h, cleanup))
+    await h.until(lambda: execution.status.is_final)
+    assert (execution.status, h.ledger) == ("cancelled", ["unlock"])
+
+
+@scenario(2, CRASH)
+async def a_replay_repeats_a_cancel_at_the_start_of_hosted_code(h: Harness) -> None:
+    """It finds the tasks' cleanup steps in the journal, and continues behind them."""
+    cleanup = Latch()
+    execution = await _cancelled_after_a_crash(h, cleanup)
+    await h.restart()
+    cleanup.opened.set()
+    execution = await h.again(execution)
+    await h.until(lambda: execution.status.is_final)
+    assert (execution.status, h.ledger, cleanup.passes) == ("cancelled", ["unlock"], 1)

@@ -96,7 +96,8 @@ class Hosted:
         self._activity_count, self._active_at = 0, 0.0
         self._end_activity: Callable[[], None] | None = None
         self._timer: asyncio.Handle | None = None
-        self._awaits_replay = self._has_new_outcome = self._has_seen_cancel = False
+        self._awaits_replay = self._has_seen_cancel = False
+        self._is_behind = True  # its tasks have yet to begin, or to react to an outcome
         self._chapter_end: ChapterEnded | None = None
         self._stop: tuple[bool, ChapterEnded | None] | None = None  # by a race? by the end of a chapter?
         self._rejections = 0
@@ -238,8 +239,8 @@ class Hosted:
             self.attempt.gate.let_cancel_spread(cancel)
 
     def catches_up(self) -> bool:
-        """Return whether an outcome may still be on its way through the code's tasks, and hold the attempt if so."""
-        is_behind, self._has_new_outcome = self._has_new_outcome, False
+        """Return whether the code's tasks may not have reached their operations yet, and hold the attempt if so."""
+        is_behind, self._is_behind = self._is_behind, False
         if is_behind:
             self.attempt.gate.let_cancel_spread()
         return is_behind
@@ -354,7 +355,7 @@ class Hosted:
                 self._note_activity()
             if not outcome.done():
                 outcome.set_result(value)
-                self._has_new_outcome = True
+                self._is_behind = True
         except (BranchStopped, Unwind, asyncio.CancelledError):
             outcome.cancel()
         except (Exception, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
@@ -366,7 +367,7 @@ class Hosted:
                 self._unclaimed.add(outcome)  # its caller withdrew it in an earlier pass, and will do so again
             else:
                 outcome.set_exception(error)
-                self._has_new_outcome = True
+                self._is_behind = True
         finally:
             del self._open[branch]
             if branch in self._withdrawn:
