@@ -10,7 +10,7 @@ from tests.releases.conftest import url  # noqa: F401 - a fixture
 
 @pytest.fixture(params=celery_runs.FOLDER_BY_RELEASE)
 def dump(request, broker):
-    return celery_runs.FOLDER_BY_RELEASE[request.param] / f"{broker}.sql"
+    return celery_runs.FOLDER_BY_RELEASE[request.param] / f"{broker}.sql.xz"
 
 
 @bridge_only

@@ -2,6 +2,7 @@
 
 from tests.docs.recipes.catalog import RECIPES
 from tests.lab.bugs import BUGS, Cases, Node
+from tests.releases import dumps
 from tests.releases.catalog import RECORDED, RELEASES
 
 _LAB = "tests/lab/test_small_shares.py"
@@ -34,9 +35,9 @@ SMOKE_TEST_BY_AREA = {
 
 PROMISES = (
     *(
-        f"{_STORED_RUNS}[{dump.stem} stored by {release}]"
+        f"{_STORED_RUNS}[{dumps.name_of(dump)} stored by {release}]"
         for release in RELEASES
-        for dump in (RECORDED / release / "databases").glob(f"[a-z]*-{release}.sql")
+        for dump in (RECORDED / release / "databases").glob(f"[a-z]*-{release}{dumps.SUFFIX}")
     ),
     "tests/agents/test_recorded_runs.py",
     "tests/celery/test_recorded_tasks.py",

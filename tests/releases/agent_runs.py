@@ -23,7 +23,7 @@ _MODULES = (
     "fifth_release.graphs",
     "fifth_release.sessions",
 )
-_DUMP = Path("agents", "sqlite.sql")
+_DUMP = Path("agents", "sqlite.sql.xz")
 DUMP_BY_RELEASE = {release: RECORDED / release / _DUMP for release in RELEASES[RELEASES.index("762eaf45") + 1 :]}
 
 

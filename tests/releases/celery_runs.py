@@ -25,9 +25,9 @@ def record(checkout: Path, folder: Path) -> None:
     target = folder / "celery"
     target.mkdir()
     with databases.scratch_copy(checkout) as scratch:
-        _record(scratch, str(scratch / "runs.db"), databases.dump_sqlite, target / "sqlite.sql")
+        _record(scratch, str(scratch / "runs.db"), databases.dump_sqlite, target / "sqlite.sql.xz")
         with databases.empty_postgres() as url:
-            _record(scratch, url, databases.dump_postgres, target / "postgres.sql")
+            _record(scratch, url, databases.dump_postgres, target / "postgres.sql.xz")
 
 
 def _record(scratch: Path, url: str, dump_of: Callable[[str], str], dump: Path) -> None:

@@ -1,9 +1,9 @@
-"""Databases that a release wrote by running `programs`, as SQL dumps in its folder ``databases``.
+"""Databases that a release wrote by running `programs`, as compressed SQL dumps in its folder ``databases``.
 
-``sqlite-REV.sql`` and ``postgres-REV.sql`` hold the runs that release REV started. If REV is an earlier release, this
-one has upgraded or moved its file. The ``.json`` beside a dump names the runs, and has the results and effects with
-which REV itself finished them. From 0.3.0 on, it also has the calls of `programs.bank` with their idempotency keys:
-`payments_before` the dump, and `payments` after it.
+``sqlite-REV.sql.xz`` and ``postgres-REV.sql.xz`` hold the runs that release REV started. If REV is an earlier release,
+this one has upgraded or moved its file. The ``.json`` beside a dump names the runs, and has the results and effects
+with which REV itself finished them. From 0.3.0 on, it also has the calls of `programs.bank` with their idempotency
+keys: `payments_before` the dump, and `payments` after it.
 """
 
 import contextlib
@@ -20,6 +20,7 @@ from pathlib import Path
 
 import apsw
 
+from tests.releases import dumps
 from tests.releases.catalog import RECORDED, RELEASES, environment_of
 
 PROGRAMS = Path(__file__).with_name("programs")
@@ -27,15 +28,18 @@ _SCHEMA = "recorded_release"
 _PATIENCE_S = 300
 
 
-def dumps(store: str = "*", started_by: str = "*") -> list[Path]:
+def recorded(store: str = "*", started_by: str = "*") -> list[Path]:
     """The recorded databases of all releases."""
-    return [
-        file for one in RELEASES for file in sorted((RECORDED / one / "databases").glob(f"{store}-{started_by}.sql"))
-    ]
+    pattern = f"databases/{store}-{started_by}{dumps.SUFFIX}"
+    return [dump for release in RELEASES for dump in sorted((RECORDED / release).glob(pattern))]
 
 
 def manifest_of(dump: Path) -> dict:
-    return json.loads(dump.with_suffix(".json").read_text(encoding="utf-8"))
+    return json.loads(_manifest_path(dump).read_text(encoding="utf-8"))
+
+
+def _manifest_path(dump: Path) -> Path:
+    return dump.with_name(f"{dumps.name_of(dump)}.json")
 
 
 def wrongly_keyed(manifest: dict, finished: dict) -> list[str]:
@@ -55,7 +59,7 @@ def load_sqlite(dump: Path, path: Path) -> str:
     with contextlib.closing(apsw.Connection(str(path))) as connection:
         connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL").fetchall()
         with connection:
-            connection.execute(dump.read_text(encoding="utf-8"))
+            connection.execute(dumps.read(dump))
     return str(path)
 
 
@@ -64,7 +68,7 @@ def load_postgres(dump: Path, server_url: str, schema: str) -> str:
     import psycopg
 
     with psycopg.connect(server_url) as connection:
-        connection.execute(dump.read_text(encoding="utf-8").replace(_SCHEMA, schema))
+        connection.execute(dumps.read(dump).replace(_SCHEMA, schema))
     return f"{server_url}?schema={schema}"
 
 
@@ -103,15 +107,15 @@ def record(checkout: Path, folder: Path) -> None:
     release, target = folder.name, folder / "databases"
     target.mkdir(parents=True, exist_ok=True)
     earlier = RELEASES[: RELEASES.index(release)] if release in RELEASES else RELEASES
-    inherited = {one: RECORDED / one / "databases" / f"sqlite-{one}.sql" for one in earlier}
+    inherited = {one: dumps.path_of(one, "sqlite") for one in earlier}
     with scratch_copy(checkout) as scratch:
-        _record_own(scratch, str(scratch / "runs.db"), dump_sqlite, target / f"sqlite-{release}.sql")
+        _record_own(scratch, str(scratch / "runs.db"), dump_sqlite, target / f"sqlite-{release}{dumps.SUFFIX}")
         for one, dump in inherited.items():
             url = load_sqlite(dump, scratch / f"{one}.db")
             osp(scratch, "list", "--db", url)
             write(target / dump.name, dump_sqlite(url), manifest_of(dump))
         if (checkout / "src" / "osprotocol" / "_postgres").is_dir():
-            _record_postgres(scratch, inherited, target / f"postgres-{release}.sql")
+            _record_postgres(scratch, inherited, target / f"postgres-{release}{dumps.SUFFIX}")
     golden.record(checkout, folder)
 
 
@@ -139,7 +143,7 @@ def _record_postgres(scratch: Path, inherited: dict[str, Path], own: Path) -> No
     for one, dump in inherited.items():
         with empty_postgres() as url:
             osp(scratch, "move", f"{one}.db", url)
-            write(own.with_name(f"postgres-{one}.sql"), dump_postgres(url), manifest_of(dump))
+            write(own.with_name(f"postgres-{one}{dumps.SUFFIX}"), dump_postgres(url), manifest_of(dump))
 
 
 def _record_own(scratch: Path, url: str, dump_of, dump: Path) -> None:
@@ -160,8 +164,8 @@ def require_finished(result_by_name: dict) -> None:
 
 
 def write(dump: Path, text: str, manifest: dict) -> None:
-    dump.write_text(text, encoding="utf-8")
-    dump.with_suffix(".json").write_text(json.dumps(manifest, indent=1) + "\n", encoding="utf-8")
+    dumps.write(dump, text)
+    _manifest_path(dump).write_text(json.dumps(manifest, indent=1) + "\n", encoding="utf-8")
 
 
 def dump_sqlite(path: str) -> str:

@@ -9,7 +9,7 @@ import pytest
 from osprotocol import Context, Workflow, connect
 from osprotocol.errors import AlreadyRetriedError, CallError, InvalidNameError, NotAnApproverError
 from tests.patience import PATIENCE_S
-from tests.releases import agent_runs, celery_runs, databases, migrations
+from tests.releases import agent_runs, celery_runs, databases, dumps, migrations
 from tests.releases.catalog import RECORDED, RELEASES, ROOT
 from tests.services.opening import services_of
 
@@ -20,10 +20,10 @@ def each_dump(store="*", started_by="*"):
         [
             pytest.param(
                 dump,
-                id=f"{dump.stem} stored by {dump.parents[1].name}",
+                id=f"{dumps.name_of(dump)} stored by {dump.parents[1].name}",
                 marks=pytest.mark.postgres if dump.name.startswith("postgres") else (),
             )
-            for dump in databases.dumps(store, started_by)
+            for dump in databases.recorded(store, started_by)
         ],
     )
 
@@ -73,7 +73,7 @@ def test_a_check_replays_the_runs_without_upgrading_the_schema(url, dump, server
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_program_of_a_release_is_unchanged(release):
-    recorded = databases.manifest_of(RECORDED / release / "databases" / f"sqlite-{release}.sql")["modules"]
+    recorded = databases.manifest_of(dumps.path_of(release, "sqlite"))["modules"]
     assert {module: databases.checksum_of(module) for module in recorded} == recorded
 
 
@@ -85,7 +85,7 @@ def test_the_agents_of_a_release_are_unchanged(release):
 
 @pytest.mark.parametrize("release", celery_runs.FOLDER_BY_RELEASE)
 def test_the_celery_application_of_a_release_is_unchanged(release):
-    recorded = databases.manifest_of(celery_runs.FOLDER_BY_RELEASE[release] / "sqlite.sql")["modules"]
+    recorded = databases.manifest_of(celery_runs.FOLDER_BY_RELEASE[release] / "sqlite.sql.xz")["modules"]
     assert {module: databases.checksum_of(module) for module in recorded} == recorded
 
 

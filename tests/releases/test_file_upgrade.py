@@ -12,8 +12,8 @@ from osprotocol import connect
 from osprotocol._sqlite.database import SCHEMA_VERSION
 from osprotocol._sqlite.replay_check import check_replays
 from osprotocol.errors import EngineError, InvalidOptionError, StorageFullError
-from tests.releases import databases
-from tests.releases.catalog import RECORDED, RELEASES, ROOT, is_in_history, shared_checkout
+from tests.releases import databases, dumps
+from tests.releases.catalog import RELEASES, ROOT, is_in_history, shared_checkout
 
 REPLICA = """
 CREATE TABLE replica (
@@ -24,7 +24,7 @@ INSERT INTO replica VALUES (1, 'restate:shop', 42, 'abc')
 
 
 def dump_of(release):
-    return RECORDED / release / "databases" / f"sqlite-{release}.sql"
+    return dumps.path_of(release, "sqlite")
 
 
 @pytest.fixture
@@ -117,7 +117,7 @@ async def test_a_file_is_not_upgraded_under_a_running_worker(tmp_path):
 
 
 def is_upgraded(release):
-    return f"PRAGMA user_version = {SCHEMA_VERSION};" not in dump_of(release).read_text(encoding="utf-8")
+    return f"PRAGMA user_version = {SCHEMA_VERSION};" not in dumps.read(dump_of(release))
 
 
 @pytest.mark.slow

@@ -3,7 +3,7 @@
 import pytest
 
 from osprotocol import connect
-from tests.releases.catalog import RECORDED
+from tests.releases import dumps
 
 
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)])
@@ -12,7 +12,7 @@ def dump(request, tmp_path):
     table = "messages" if store == "sqlite" else "recorded_release.messages"
     changed = tmp_path / f"{store}.sql"
     changed.write_text(
-        (RECORDED / "62416b8" / "databases" / f"{store}-62416b8.sql").read_text(encoding="utf-8")
+        dumps.read(dumps.path_of("62416b8", store))
         + f"""UPDATE {table} SET sent_as = '["word","m1"]' WHERE value = '"one"';""",
         encoding="utf-8",
     )

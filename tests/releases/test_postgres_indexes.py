@@ -20,7 +20,8 @@ from tests.postgres.harness import new_schema
 from tests.postgres.pooler import PGBOUNCER, Pooler
 from tests.postgres.stores import stores
 from tests.processes.waiting import until
-from tests.releases.catalog import RECORDED, RELEASES
+from tests.releases import dumps
+from tests.releases.catalog import RELEASES
 from tests.releases.rolling import flows
 from tests.releases.under_load import add_history, session_on
 
@@ -37,7 +38,7 @@ async def briefly_kept_during_an_upgrade() -> None:
 
 
 def dump_of(release):
-    return RECORDED / release / "databases" / f"postgres-{release}.sql"
+    return dumps.path_of(release, "postgres")
 
 
 @pytest.fixture

@@ -14,7 +14,8 @@ from osprotocol._postgres.indexes import IndexBuilder
 from osprotocol.errors import StoreError
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
-from tests.releases.catalog import RECORDED, RELEASES
+from tests.releases import dumps
+from tests.releases.catalog import RELEASES
 from tests.releases.rolling import flows
 from tests.releases.test_clients import checked_out
 from tests.releases.under_load import add_history, busy_workers, session_on
@@ -22,13 +23,13 @@ from tests.releases.under_load import add_history, busy_workers, session_on
 pytestmark = pytest.mark.postgres
 
 OF_OLDER_SCHEMAS = pytest.mark.parametrize(
-    "dump", [RECORDED / one / "databases" / f"postgres-{one}.sql" for one in RELEASES[1:3]], ids=RELEASES[1:3]
+    "dump", [dumps.path_of(release, "postgres") for release in RELEASES[1:3]], ids=RELEASES[1:3]
 )
 
 
 @pytest.fixture
 def dump():
-    return RECORDED / "62416b8" / "databases" / "postgres-62416b8.sql"
+    return dumps.path_of("62416b8", "postgres")
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol import Context, connect, workflow
 from osprotocol._foundation.clock import from_datetime
-from tests.releases.catalog import RECORDED
+from tests.releases import dumps
 
 
 @pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)])
@@ -17,7 +17,7 @@ def dump(request, tmp_path):
     pruned_at, settled_at = (from_datetime(datetime(2024, 6, day, tzinfo=UTC)) for day in (5, 10))
     changed = tmp_path / f"{store}.sql"
     changed.write_text(
-        (RECORDED / "62416b8" / "databases" / f"{store}-62416b8.sql").read_text(encoding="utf-8")
+        dumps.read(dumps.path_of("62416b8", store))
         + f"UPDATE {schema}schedules SET workflow = 'pruned-ticks', input = '{{}}', run = 'x';"
         + f"UPDATE {schema}schedules SET settled_at = {settled_at};"
         + f"INSERT INTO {schema}audit (id, at, by, via, action, detail, hash)"

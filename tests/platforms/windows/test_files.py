@@ -17,8 +17,8 @@ from osprotocol._sqlite import database
 from osprotocol._sqlite.locks import WindowsLocks
 from osprotocol.errors import StoreError, UnsupportedFilesystemError
 from tests.patience import PATIENCE_S
-from tests.releases import databases
-from tests.releases.catalog import RECORDED, RELEASES, ROOT
+from tests.releases import databases, dumps
+from tests.releases.catalog import RELEASES, ROOT
 from tests.store.stores import open_store
 
 
@@ -98,7 +98,7 @@ def test_a_backup_beside_a_worker_has_its_runs(desktop):
 
 def dump_of(release):
     """The runs of the first release, whose program needs no other package, in the schema of this one."""
-    return RECORDED / release / "databases" / f"sqlite-{RELEASES[0]}.sql"
+    return dumps.path_of(release, "sqlite", started_by=RELEASES[0])
 
 
 @pytest.mark.parametrize("release", RELEASES)

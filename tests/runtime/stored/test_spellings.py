@@ -10,6 +10,7 @@ from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import format_fingerprint, with_details
 from osprotocol._runtime.stored.markers import is_marker, parse_marker
 from tests.files import ROOT, own_files
+from tests.releases import dumps
 
 SRC = ROOT / "src" / "osprotocol"
 USERS = ("_runtime/", "_engine/runs/", "_engine/worker/", "agents/", "testing/", "server/auth/")
@@ -25,9 +26,9 @@ SPELLING = re.compile(
 def released_events():
     """The types, names and digests in the journals that the releases have written."""
     found = set()
-    for path in own_files(ROOT / "tests/releases/recorded", "*/*/sqlite*.sql"):
+    for path in own_files(ROOT / "tests/releases/recorded", f"*/*/sqlite*{dumps.SUFFIX}"):
         with closing(sqlite3.connect(":memory:")) as database:
-            database.executescript(path.read_text(encoding="utf-8"))
+            database.executescript(dumps.read(path))
             found.update(database.execute("SELECT type, name, digest FROM journal"))
     return found
 
