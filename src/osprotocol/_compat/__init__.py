@@ -13,7 +13,6 @@ import copy
 import functools
 import inspect
 import json
-import os
 import sys
 import warnings
 from collections.abc import Callable, Mapping
@@ -25,6 +24,7 @@ from typing import Any, TypeVar, cast
 
 from osprotocol import errors
 from osprotocol._foundation.clock import to_datetime, to_ms
+from osprotocol._foundation.packages import module_of, package_of
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -35,15 +35,17 @@ RETRY_DEFAULTS: Mapping[str, Any] = {"backoff": "none", "max_delay_ms": None, "j
 """The defaults of `Retry` in 376b92e, where today's differ."""
 NEWER_OPTIONS: Mapping[str, str] = {"inherited_labels": "inheritedLabels", "queue": "queue", "expires": "expires"}
 """The fields of `RunOptions` that release 0.2.0 rejects, with their names in JSON."""
-_PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _IMPORTING = "<frozen importlib._bootstrap"
 
 
 def warn(message: str, category: type[Warning]) -> None:
     """Emit a warning at the line that called into osprotocol."""
     frame, level = sys._getframe(), 1
-    while frame.f_back is not None and frame.f_code.co_filename.startswith((_PACKAGE, _IMPORTING)):
-        level += not frame.f_code.co_filename.startswith(_IMPORTING)  # `warnings` does not count these frames
+    while frame.f_back is not None:
+        if package_of(module_of(frame)) == "osprotocol":
+            level += 1
+        elif not frame.f_code.co_filename.startswith(_IMPORTING):  # `warnings` does not count those frames
+            break
         frame = frame.f_back
     warnings.warn(message, category, stacklevel=level)
 

@@ -6,6 +6,7 @@ import os
 import re
 import sys
 from functools import lru_cache
+from types import FrameType
 
 INSTRUMENTATION = frozenset(("ddtrace", "elasticapm", "logfire", "newrelic", "opentelemetry", "sentry_sdk", "wrapt"))
 """Packages that wrap the coroutines of others."""
@@ -29,6 +30,11 @@ application_packages: set[str] = set()
 def package_of(module: object) -> str:
     """Return the first part of a module's name."""
     return str(module).partition(".")[0]
+
+
+def module_of(frame: FrameType) -> str:
+    """Return the name of a frame's module. Its file name proves nothing: bytecode keeps the path where it was built."""
+    return str(frame.f_globals.get("__name__", ""))
 
 
 def is_infrastructure(module: str) -> bool:

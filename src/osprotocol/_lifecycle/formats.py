@@ -19,7 +19,9 @@ Also the tool calls that `run_graph` hands over to `Durable`, which 0.4.0 would 
 """
 SAGAS: Final = 5
 """The blocks of `ctx.saga`, whose undos an older worker would not run."""
-NEWEST_FORMAT: Final = SAGAS
+RESOLVED_CLAUSES: Final = 6
+"""The cleanup of a stopped branch behind an `except` clause that 0.5.0 would judge by its spelling."""
+NEWEST_FORMAT: Final = RESOLVED_CLAUSES
 
 
 def tried_field(format: int) -> str:

@@ -8,13 +8,16 @@ import os
 import re
 import traceback
 from collections.abc import Callable
+from types import FrameType
 from typing import Any
 
 from osprotocol._foundation import debugger, limits
+from osprotocol._foundation.packages import module_of
 from osprotocol.errors import RecordedTraceback, TerminalError
 
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _DRIVERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for module in (asyncio, concurrent.futures))
+_RUNNING_MODULES = ("osprotocol.", "asyncio.", "concurrent.futures.")
 _MEMBERS = 5
 REMOTE_TRACEBACK = "__osp_traceback__"
 """The attribute in which an exception from a step process has its traceback."""
@@ -23,8 +26,13 @@ _RECORDED = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
 _HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
 
 
+def is_users_frame(frame: FrameType) -> bool:
+    """Return whether a frame belongs to a user, or a library of theirs, and not to what runs their code."""
+    return not f"{module_of(frame)}.".startswith(_RUNNING_MODULES)
+
+
 def is_users(file: str) -> bool:
-    """Whether a frame belongs to a user, or a library of theirs, and not to what runs their code."""
+    """As `is_users_frame`, for where there is no frame. Stored digests depend on the answer, so it must not change."""
     return not file.startswith((_PACKAGE, *_DRIVERS))
 
 
@@ -77,19 +85,7 @@ def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:
     except Exception:  # noqa: BLE001 - a `__getattr__` may raise anything, as that of a restored `HTTPError` does
         plain = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})(text_of(error))
         told = traceback.TracebackException(type(plain), plain, error.__traceback__)
-    pending, has_frames = [told], False
-    while pending:
-        one = pending.pop()
-        one.stack[:] = [frame for frame in one.stack if is_users(frame.filename)]
-        has_frames = has_frames or bool(one.stack)
-        if (
-            not whole
-            and one.__cause__ is not None
-            and next(one.__cause__.format_exception_only()).startswith(_RECORDED)
-        ):
-            one.__cause__ = None
-        pending += [other for other in (one.__cause__, one.__context__, *(one.exceptions or ())) if other is not None]
-    if not has_frames:
+    if not _keep_users_frames(told, error, whole=whole):
         return None
     text = _HEADING.sub("", "".join(told.format())).rstrip().encode("utf-8", "replace").decode()
     if len(text) <= limits.TRACEBACK_CHARACTERS:
@@ -97,6 +93,27 @@ def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:
     # What began it stands first, what it ended in last.
     half = limits.TRACEBACK_CHARACTERS // 2
     return f"{text[:half]}\n[... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
+
+
+def _keep_users_frames(told: traceback.TracebackException, error: BaseException, *, whole: bool) -> bool:
+    """Remove all other frames from the description of an error and its causes. Return whether any frame is left."""
+    pending: list[tuple[traceback.TracebackException | None, BaseException | None]] = [(told, error)]
+    has_frames = False
+    while pending:
+        described, raised = pending.pop()
+        if described is None or raised is None:
+            continue
+        frames = (frame for frame, _ in traceback.walk_tb(raised.__traceback__))
+        users_files = {frame.f_code.co_filename for frame in frames if is_users_frame(frame)}
+        described.stack[:] = [summary for summary in described.stack if summary.filename in users_files]
+        has_frames = has_frames or bool(described.stack)
+        cause = described.__cause__
+        if not whole and cause is not None and next(cause.format_exception_only()).startswith(_RECORDED):
+            described.__cause__ = None
+        pending += [(described.__cause__, raised.__cause__), (described.__context__, raised.__context__)]
+        if isinstance(raised, BaseExceptionGroup):
+            pending += zip(described.exceptions or (), raised.exceptions, strict=False)
+    return has_frames
 
 
 def is_terminal(error: BaseException, around: frozenset[int] = frozenset()) -> bool:

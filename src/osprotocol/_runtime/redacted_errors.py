@@ -13,7 +13,7 @@ from types import FunctionType, TracebackType
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users, text_of
+from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users_frame, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.tagged.data import STAND_IN
@@ -145,7 +145,7 @@ def _frames_in(stack: TracebackType | None) -> list[_Frame]:
     return [
         _Frame(frame.f_code.co_filename, line or 0, frame.f_code.co_name, frame.f_globals.get("__name__"))
         for frame, line in traceback.walk_tb(stack)
-        if is_users(frame.f_code.co_filename)
+        if is_users_frame(frame)
     ]
 
 

@@ -314,6 +314,119 @@ async def test_a_wait_in_an_except_block_is_no_cleanup(client):
     assert await problem_of(run) is None
 
 
+def handling(handler):
+    """Return code whose `except` block is one of the following, and which then waits."""
+
+    async def code(ctx):
+        await handler(ctx)
+        await ctx.wait_for_message("never")
+
+    return code
+
+
+async def refunds_after_a_sleep(ctx):
+    try:
+        await ctx.step(broken)
+    except StepFailedError:
+        await ctx.sleep(3600)
+        await ctx.step(note, "refund")
+
+
+async def refunds_if_approved(ctx):
+    try:
+        await ctx.step(broken)
+    except StepFailedError:
+        if (await ctx.wait_for_approval("Refund?")).approved:
+            await ctx.step(note, "refund")
+
+
+async def polls(ctx):
+    try:
+        await ctx.step(broken)
+    except StepFailedError:
+        while not await ctx.step(note, "is it settled?"):
+            await ctx.sleep(3600)
+
+
+async def backs_off(ctx):
+    while True:
+        try:
+            return await ctx.step(broken)
+        except StepFailedError:
+            await ctx.sleep(3600)
+        except ValueError:
+            await ctx.step(note, "another clause")
+
+
+async def backs_off_or_gives_up(ctx):
+    for tries in range(3):
+        try:
+            await ctx.step(broken)
+        except StepFailedError:
+            if tries < 2:
+                await ctx.sleep(3600)
+            else:
+                await ctx.step(note, "give up")
+
+
+async def backs_off_under_a_lock(ctx):
+    try:
+        await ctx.step(broken)
+    except StepFailedError:
+        async with asyncio.Lock():
+            await ctx.sleep(3600)
+
+
+async def refunds_in_any_case(ctx):
+    try:
+        await ctx.step(broken)
+    except StepFailedError:
+        try:
+            await ctx.sleep(3600)
+        finally:
+            await ctx.step(note, "refund")
+
+
+async def sleep_and_refund(ctx):
+    await ctx.sleep(3600)
+    await ctx.step(note, "refund")
+
+
+async def only_sleep(ctx):
+    await ctx.sleep(3600)
+
+
+DROPPED = {
+    "sleep": refunds_after_a_sleep,
+    "approval": refunds_if_approved,
+    "loop": polls,
+    "helper": after_failure(sleep_and_refund),
+    "branch": after_failure(lambda ctx: ctx.gather(sleep_and_refund(ctx))),
+    "hosted": lambda ctx: ctx.host(refunds_after_a_sleep(ctx)),
+}
+NOTHING_DROPPED = {
+    "backoff": backs_off,
+    "other path": backs_off_or_gives_up,
+    "exit": backs_off_under_a_lock,
+    "finally": refunds_in_any_case,
+    "helper": after_failure(only_sleep),
+}
+
+
+@pytest.mark.parametrize("handler", DROPPED)
+@connected
+async def test_a_cancel_that_drops_the_rest_of_an_except_block_is_reported(client, handler):
+    run = await cancel(client, await start(client, handling(DROPPED[handler])))
+    assert "the rest of that block was skipped" in await problem_of(run)
+
+
+@pytest.mark.parametrize("handler", NOTHING_DROPPED)
+@connected
+async def test_a_cancel_at_the_last_wait_of_an_except_block_is_not(client, handler):
+    run = await cancel(client, await start(client, handling(NOTHING_DROPPED[handler])))
+    assert await problem_of(run) is None
+
+
 @pytest.mark.parametrize(("delays", "is_paid"), [(6, True), (7, False)])
 @connected
 async def test_retry_delays_do_not_count_for_an_hour_in_all(client, delays, is_paid):

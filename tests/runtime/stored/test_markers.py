@@ -10,6 +10,7 @@ from tests.runtime.rig import events_of
 MARKERS = {
     "osprotocol cleanup": m.Cleanup(),
     "osprotocol finishing": m.FinishingStep(),
+    "osprotocol resolved": m.ResolvedClauses(),
     "osprotocol draws": m.CountedDraws(),
     "osprotocol unread": m.UnreadAnswer(),
     "osprotocol first step": m.FirstStep(),

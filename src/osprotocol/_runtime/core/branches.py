@@ -12,12 +12,6 @@ from weakref import WeakSet
 
 from osprotocol._runtime.call_sites import Call
 from osprotocol._runtime.core.claim import Claim, StepRef
-from osprotocol._runtime.core.cleanup import (
-    frames_of,
-    handles_cancel,
-    is_before_finally,
-    is_in_cleanup,
-)
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import Twin
@@ -249,13 +243,10 @@ class Branch:
         finally:
             self.is_shielded = False
 
-    def note_stop(self) -> None:
-        """After a group was stopped, find out whether its code is in a cleanup, or has one to run."""
+    def note_stop(self, judge: Callable[[Branch], tuple[bool, bool]]) -> None:
+        """After a group was stopped, set `is_shielded` and `handles_cancel` to what `judge` returns for its code."""
         if self.code is not None and self.is_stopped and self.may_clean_up and not self.is_foreign:
-            frames = list(frames_of(self.code))
-            # Before a `finally` block, the step that was already called returns its result, as in earlier releases.
-            self.is_shielded = self.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames))
-            self.handles_cancel = not self.is_shielded and handles_cancel(self.code)
+            self.is_shielded, self.handles_cancel = judge(self)
 
     def let_step_finish(self) -> None:
         """Exempt its current step from the stop, as if that were executing."""

@@ -7,7 +7,7 @@ import types
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from osprotocol._runtime.failures import is_users
+from osprotocol._runtime.failures import is_users_frame
 from osprotocol.errors import ForeignAwaitError
 
 _STARTS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
@@ -26,9 +26,7 @@ def name_of_awaited(coroutine: Any, awaited: Any) -> str:
 
 def await_location(coroutine: Any) -> str:
     """Return the file and line at which the user's code in a suspended coroutine waits."""
-    places = [
-        f"{one.f_code.co_filename}:{one.f_lineno}" for one in _frames(coroutine) if is_users(one.f_code.co_filename)
-    ]
+    places = [f"{frame.f_code.co_filename}:{frame.f_lineno}" for frame in _frames(coroutine) if is_users_frame(frame)]
     return places[-1] if places else "unknown"
 
 
@@ -51,7 +49,7 @@ def _are_tasks(futures: Iterable[object]) -> bool:
 
 
 def _is_starting_a_run(coroutine: Any) -> bool:
-    return any(one.f_code.co_qualname in _STARTS and not is_users(one.f_code.co_filename) for one in _frames(coroutine))
+    return any(frame.f_code.co_qualname in _STARTS and not is_users_frame(frame) for frame in _frames(coroutine))
 
 
 def _frames(coroutine: Any) -> Iterator[types.FrameType]:

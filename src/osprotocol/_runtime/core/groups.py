@@ -4,16 +4,24 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine, Iterable
+from functools import partial
 from typing import Any
 
-from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
+from osprotocol._lifecycle.formats import RESOLVED_CLAUSES, STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
 from osprotocol._runtime.core.cancellation import STOPPED
-from osprotocol._runtime.core.cleanup import frames_of_branch, is_before_finally, is_in_cleanup, is_in_handler
+from osprotocol._runtime.core.cleanup import (
+    frames_of,
+    frames_of_branch,
+    handles_cancel,
+    is_before_finally,
+    is_in_cleanup,
+    is_in_handler,
+)
 from osprotocol._runtime.signals import BranchStopped
-from osprotocol._runtime.stored.markers import FinishingStep
+from osprotocol._runtime.stored.markers import FinishingStep, ResolvedClauses
 
 
 def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
@@ -27,13 +35,43 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
     group.note_stop(cleans_up=_cleans_up(attempt, group))
     branches: Iterable[Branch] = list(attempt.scheduler.branches.values()) if only is None else (only,)
     for branch in branches:
-        branch.note_stop()
+        branch.note_stop(partial(_judge_stop, attempt))
         if attempt.sagas is not None and branch.is_stopped:
             _keep_step_through_crash(attempt, branch)
         if branch.is_stopped and branch.step is None and type(branch.wait) is not Join:
             _end_wait(attempt, branch)
     if group.is_race:
         attempt.worker.processes.stop_losers()
+
+
+def _judge_stop(attempt: Attempt, branch: Branch) -> tuple[bool, bool]:
+    """Return whether the operation of a stopped branch continues, and whether its code then has to get the cancel.
+
+    Releases up to 0.5.0 judged `except` clauses by their spelling, and the stops that they recorded replay in that way.
+    """
+    resolved = _read_blocks(branch, by_spelling=False)
+    spelled = _read_blocks(branch, by_spelling=True)
+    if resolved == spelled or attempt.claim.is_over or _is_spelled_in_journal(attempt, branch.position):
+        return spelled
+    attempt.out.require_format(RESOLVED_CLAUSES)
+    attempt.journal.mark(branch.position, ResolvedClauses())  # the records that a retry inherits have no format
+    return resolved
+
+
+def _read_blocks(branch: Branch, *, by_spelling: bool) -> tuple[bool, bool]:
+    frames = list(frames_of(branch.code))
+    # Before a `finally` block, the step that was already called returns its result, as in earlier releases.
+    if branch.may_be_shielded and (is_in_cleanup(frames) or is_before_finally(frames, by_spelling=by_spelling)):
+        return True, False
+    return False, handles_cancel(branch.code, by_spelling=by_spelling)
+
+
+def _is_spelled_in_journal(attempt: Attempt, position: str) -> bool:
+    """Return whether a release up to 0.5.0 has recorded the stop of the operation at a position."""
+    history, cause = attempt.history, attempt.cursor.last_delivered
+    is_replayed = not attempt.journal.has_new_outcome and history.has_passed(position)
+    has_new_cause = cause is not None and cause.format >= RESOLVED_CLAUSES
+    return is_replayed and not has_new_cause and not history.markers.has(position, ResolvedClauses())
 
 
 def _end_wait(attempt: Attempt, branch: Branch) -> None:
@@ -84,7 +122,7 @@ def _may_begin(attempt: Attempt, branch: Branch) -> bool:
     frames = list(frames_of_branch())
     if is_in_cleanup(frames):
         return True
-    if not is_before_finally(frames):
+    if not is_before_finally(frames, by_spelling=True):
         return False
     if is_in_handler(frames):
         return True  # it got the failure of its step instead of a cancel, and may be compensating

@@ -14,6 +14,7 @@ from osprotocol._runtime.core.cleanup import (
     frames_of,
     frames_of_branch,
     frames_of_workflow,
+    has_more_to_handle,
     is_in_cancel_handler,
     is_in_cleanup,
     is_in_handler,
@@ -89,17 +90,34 @@ class Shield:
 def interrupted_cleanup(scheduler: Scheduler) -> str | None:
     """Say which cleanup the run's cancel interrupts if it is raised now; None if it interrupts none."""
     for branch in _leaves(scheduler):
-        frames = list(_frames_around(branch))
-        if branch.hosted is not None:
-            frames += [frame for task in branch.hosted.tasks for frame in application_frames(task)]
-        has_effect = branch.operation in _EFFECTS and not branch.is_foreign
-        what = branch.operation if branch.step is None else f"step {branch.step[0]!r}"
-        for frame in frames:
-            where = f"in {frame.f_code.co_qualname}, line {frame.f_lineno}"
-            if is_in_cleanup([frame]):
-                return f"the cancel interrupted a `finally` or `async with` block {where}"
-            if has_effect and is_in_handler([frame]):
-                return f"the cancel interrupted {what} in an `except` block {where}"
+        for stack in _stacks_of(branch):
+            if (problem := _interrupted_in(branch, stack)) is not None:
+                return f"the cancel interrupted {problem}"
+    return None
+
+
+def _stacks_of(branch: Branch) -> list[list[FrameType]]:
+    """Return the frames that wait for a suspended branch, from the outermost; for `ctx.host`, also of each task."""
+    stack: list[FrameType] = []
+    around: Branch | None = branch
+    while around is not None:
+        stack[:0] = _own_frames(around)
+        around = around.parent
+    tasks = () if branch.hosted is None else branch.hosted.tasks
+    return [stack, *([*stack, *application_frames(task)] for task in tasks)]
+
+
+def _interrupted_in(branch: Branch, stack: list[FrameType]) -> str | None:
+    has_effect = branch.operation in _EFFECTS and not branch.is_foreign
+    what = branch.operation if branch.step is None else f"step {branch.step[0]!r}"
+    for depth, frame in enumerate(stack, 1):
+        where = f"in {frame.f_code.co_qualname}, line {frame.f_lineno}"
+        if is_in_cleanup([frame]):
+            return f"a `finally` or `async with` block {where}"
+        if has_effect and is_in_handler([frame]):
+            return f"{what} in an `except` block {where}"
+        if has_more_to_handle(frame, stack[depth:]):
+            return f"a wait in an `except` block {where}, so the rest of that block was skipped"
     return None
 
 

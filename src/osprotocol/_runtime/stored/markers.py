@@ -34,6 +34,13 @@ class FinishingStep:
 
 
 @dataclass(frozen=True)
+class ResolvedClauses:
+    """A branch was stopped here, inside `except` clauses whose classes mean something else than their spelling."""
+
+    name: ClassVar[str] = "osprotocol resolved"
+
+
+@dataclass(frozen=True)
 class CountedDraws:
     """The run's random values derive from a counter, and not from their positions."""
 
@@ -197,6 +204,7 @@ class RepeatedCall:
 Marker: TypeAlias = (
     Cleanup
     | FinishingStep
+    | ResolvedClauses
     | CountedDraws
     | UnreadAnswer
     | FirstStep
@@ -215,6 +223,7 @@ Marker: TypeAlias = (
 _WITHOUT_FIELDS: tuple[Marker, ...] = (
     Cleanup(),
     FinishingStep(),
+    ResolvedClauses(),
     CountedDraws(),
     UnreadAnswer(),
     FirstStep(),

@@ -1,0 +1,127 @@
+"""Finds the exception handlers of a function in its bytecode: `finally` blocks, `except` clauses and `with` exits."""
+
+from __future__ import annotations
+
+import dis
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from types import CodeType
+from typing import Any, NamedTuple
+
+from osprotocol._runtime.core.bytecode import instructions_from, instructions_of, line_of
+from osprotocol._runtime.core.except_clauses import Clauses, clauses_in
+
+_OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
+"""The first of these operations ends a `finally` block during unwinding."""
+
+
+class Unwinding(NamedTuple):
+    """What an exception passes on its way out of one frame, if no `except` clause catches it.
+
+    Attributes:
+        managers: how many context managers are exited.
+        async_managers: how many of them are exited with an await.
+        contexts: the variables on which a `finally` block begins with an operation.
+        with_operation: the handlers that begin in that way.
+        others: the other handlers.
+    """
+
+    managers: int
+    async_managers: int
+    contexts: tuple[str, ...]
+    with_operation: tuple[Clauses, ...]
+    others: tuple[Clauses, ...]
+
+
+class Handler(NamedTuple):
+    """A `finally` block, or all `except` clauses of a statement.
+
+    Attributes:
+        offset: of its first instruction.
+        is_finally: by its spelling, it may run after any exception.
+        offsets: of the instructions that run while it handles an exception.
+        awaits: those of its `lines` that await.
+        guarded: the lines from which an exception leads to it.
+    """
+
+    offset: int
+    clauses: Clauses
+    is_finally: bool
+    offsets: set[int]
+    lines: set[int | None]
+    awaits: set[int | None]
+    guarded: set[int | None]
+
+
+@lru_cache(maxsize=1_024)
+def unwinding_at(code: CodeType, offset: int) -> Unwinding:
+    """Follow an exception from the instruction at an offset through the handlers around it."""
+    table = _exception_table(code)
+    managers = async_managers = 0
+    contexts, with_operation, others = list[str](), list[Clauses](), list[Clauses]()
+    visited = set[int]()
+    while offset not in visited and (entry := next((row for row in table if row.start <= offset < row.end), None)):
+        visited.add(offset)
+        first, *handler = instructions_from(code, entry.target)
+        if first.opname != "PUSH_EXC_INFO":  # a handler that the compiler added, which re-raises
+            offset = first.offset
+            continue
+        offset = handler[0].offset
+        if handler[0].opname == "WITH_EXCEPT_START":
+            managers += 1
+            async_managers += handler[1].opname == "GET_AWAITABLE"
+        elif handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
+            contexts.append(handler[0].argval)
+            with_operation.append(clauses_in(handler))
+        else:
+            others.append(clauses_in(handler))
+    return Unwinding(managers, async_managers, tuple(contexts), tuple(with_operation), tuple(others))
+
+
+def finally_blocks(code: CodeType) -> list[Handler]:
+    """Return the handlers of a function that run after any exception."""
+    return [handler for handler in handlers_in(code) if handler.is_finally]
+
+
+@lru_cache(maxsize=1_024)
+def handlers_in(code: CodeType) -> list[Handler]:
+    """Return the `finally` blocks of a function, and the `except` clauses of each `try` statement."""
+    instructions = instructions_of(code)
+    target_by_offset = {offset: row.target for row in _exception_table(code) for offset in range(row.start, row.end)}
+    # The compiler protects the body of each handler with another one.
+    handler_by_protector = {target_by_offset[handler.offset]: handler for handler in _empty_handlers(instructions)}
+    for instruction in instructions:
+        line = line_of(instruction)
+        for source, target in _jumps_of_exception(instruction.offset, target_by_offset):
+            handler = handler_by_protector.get(target)
+            if handler is None:
+                continue
+            if source == handler.offset:  # the exception has only just entered it
+                handler.guarded.add(line)
+                continue
+            handler.offsets.add(instruction.offset)
+            handler.lines.add(line)
+            if instruction.opname == "YIELD_VALUE":
+                handler.awaits.add(line)
+    return list(handler_by_protector.values())
+
+
+def _exception_table(code: CodeType) -> list[Any]:
+    table: list[Any] = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
+    return table
+
+
+def _jumps_of_exception(offset: int, target_by_offset: dict[int, int]) -> Iterator[tuple[int, int]]:
+    """Yield the jumps from an instruction through the exception table, if every handler raised at once."""
+    visited = set[int]()
+    while offset in target_by_offset and offset not in visited:
+        visited.add(offset)
+        yield offset, target_by_offset[offset]
+        offset = target_by_offset[offset]
+
+
+def _empty_handlers(instructions: Sequence[dis.Instruction]) -> Iterator[Handler]:
+    for index, first in enumerate(instructions, 1):
+        if first.opname == "PUSH_EXC_INFO" and instructions[index].opname != "WITH_EXCEPT_START":
+            clauses = clauses_in(instructions[index:])
+            yield Handler(first.offset, clauses, clauses.count_as_finally(None), set(), set(), set(), set())
