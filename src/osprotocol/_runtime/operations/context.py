@@ -35,6 +35,7 @@ from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.fan_out import FanOut, FinishingMap, check_finished, check_size
+from osprotocol._runtime.operations.frozen_now import FrozenNowCheck
 from osprotocol._runtime.operations.inputs import ask_input, ask_message
 from osprotocol._runtime.operations.lookups import fetched
 from osprotocol._runtime.operations.matching import check_recorded, take_reusable
@@ -60,6 +61,8 @@ class EmbeddedContext(Context):
 
     Parameters that `Context` lacks are old forms. A wrapper for them would cost a call and hide the caller's frame.
     """
+
+    _frozen_now: FrozenNowCheck | None = None  # until the code calls `now`
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
@@ -105,7 +108,12 @@ class EmbeddedContext(Context):
     def sleep(self, duration: float | timedelta = _compat.MISSING, *, ms: int | None = None) -> ContextOperation:
         if duration is _compat.MISSING or ms is not None:
             duration = _compat.duration_of("ctx.sleep", duration, ms)
+        self._note_wait()
         return ContextOperation(self._attempt, "ctx.sleep", self._sleep, duration)
+
+    def _note_wait(self) -> None:
+        if self._frozen_now is not None:
+            self._frozen_now.note_wait()
 
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
         length = duration_ms(max(given_span(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
@@ -291,18 +299,21 @@ class EmbeddedContext(Context):
             escalate_to=escalate_to,
             timeout=timeout and _time_left(timeout, "wait_for_approval"),
         )
+        self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_approval", ask_approval, message, config, payload, edit)
 
     def wait_for_message(
         self, name: str, type: Any = Any, *, key: str | None = None, timeout: float | timedelta | None = None
     ) -> ContextOperation:
         timeout = _time_left(timeout, "wait_for_message")
+        self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_message", ask_message, name, type, key, timeout)
 
     def wait_for_call(
         self, name: str, type: Any = Any, *, timeout: float | timedelta | None = None
     ) -> ContextOperation:
         timeout = _time_left(timeout, "wait_for_call")
+        self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_call", wait_for_call, name, type, timeout)
 
     def wait_for_input(
@@ -332,6 +343,7 @@ class EmbeddedContext(Context):
             escalate_to=escalate_to,
             timeout=_time_left(timeout, "wait_for_input"),
         )
+        self._note_wait()
         return ContextOperation(self._attempt, "ctx.wait_for_input", ask_input, prompt, type, config)
 
     # --------------------------------------------------------------- versions
@@ -368,8 +380,10 @@ class EmbeddedContext(Context):
     def now(self) -> datetime:
         attempt = self._attempt
         position, key = self._draw(called("ctx.now"), "now")
-        now = recorded_value(attempt, position, "now", lambda: str(shown_now(attempt.worker.clock)), key)
-        return to_datetime(int(now))
+        now = int(recorded_value(attempt, position, "now", lambda: str(shown_now(attempt.worker.clock)), key))
+        self._frozen_now = self._frozen_now or FrozenNowCheck()
+        self._frozen_now.note_time(attempt.claim, now)
+        return to_datetime(now)
 
     def _draw(self, call: Call, kind: str) -> tuple[str, str]:
         """Return the position and the key of the next draw."""

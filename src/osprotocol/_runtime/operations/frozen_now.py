@@ -1,0 +1,33 @@
+"""Warns when `ctx.now()` stands still under freezegun or time-machine, although the workflow waits."""
+
+from __future__ import annotations
+
+from osprotocol._foundation.clock import frozen_now
+from osprotocol._runtime.core.claim import Claim
+
+_WARNING = (
+    "ctx.now() is frozen, and has returned the same time after a wait, so a loop that waits for a deadline never ends; "
+    "pass tick=True to freeze_time or time_machine.travel, or use the osp fixture, whose virtual clock skips waits"
+)
+
+
+class FrozenNowCheck:
+    """Compares each result of `ctx.now()` in one pass with the one before it."""
+
+    __slots__ = ("_has_waited", "_previous")
+
+    def __init__(self) -> None:
+        self._previous: int | None = None
+        self._has_waited = False
+
+    def note_wait(self) -> None:
+        """Note that the workflow sleeps, or waits for a person or a message."""
+        self._has_waited = True
+
+    def note_time(self, claim: Claim, instant: int) -> None:
+        """Note a result of `ctx.now()`, and add a warning to the run's log if the frozen time has outlasted a wait."""
+        has_repeated = self._has_waited and instant == self._previous
+        if has_repeated and instant == frozen_now(claim.owner.clock):
+            claim.warn_once(_WARNING)
+        self._previous = instant
+        self._has_waited = False
