@@ -239,7 +239,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "type": "`step.completed` or `step.failed`",
                 "epoch, digest": "of the attempt and the arguments",
                 "result": "what it returned",
-                "finished": "true with a result: the step had not seen its stop signal. Absent up to 0.4.0",
+                "finished": "true with a result; false if the step returned after its stop signal. Absent up to 0.4.0",
             }
             | _TITLE,
             {

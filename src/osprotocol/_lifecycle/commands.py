@@ -13,6 +13,9 @@ from osprotocol._lifecycle.policy import Quota
 from osprotocol.protocol.approval import Channel
 from osprotocol.protocol.timeout import Timeout
 
+DISCARDED_RESULT = "step.discarded"
+"""The type of a late `Entry` whose step returned after it had seen its stop signal. It is stored as a late failure."""
+
 
 class Entry(NamedTuple):
     """One record that an attempt adds to the journal; replay reads those that have a position.
@@ -227,6 +230,19 @@ class Fail(NamedTuple):
     traceback: str | None = None
     is_timeout: bool = False
     least_ms: int = 0
+
+
+class PlanAgain(NamedTuple):
+    """A retry has only replayed the failure that ended its code. The same attempt begins again, as after a `Fail`.
+
+    Attributes:
+        not_before: the end of the delay that this failure has asked for.
+    """
+
+    epoch: int
+    forgotten: tuple[str, ...]
+    offered: tuple[str, ...]
+    not_before: int = 0
 
 
 class UnfinishedCleanup(NamedTuple):
@@ -541,6 +557,7 @@ AttemptCommand = (
     | Activate
     | Complete
     | Fail
+    | PlanAgain
     | EndCancelled
     | ContinueWith
     | ReuseRequest

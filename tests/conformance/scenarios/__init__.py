@@ -62,6 +62,7 @@ _FILES = (
     "saga_retries",
     "draws",
     "late",
+    "discarded_results",
     "successors",
     "failures",
     "people",

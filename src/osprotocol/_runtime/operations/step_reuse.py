@@ -9,6 +9,7 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.pools.parts import StepParts
+from osprotocol._runtime.operations.discarded_results import warn_before_repeating
 from osprotocol._runtime.operations.doubts import Request, find_doubt, request_after_rollback
 from osprotocol._runtime.operations.matching import record_reused
 from osprotocol._runtime.operations.outcome_requests import AcceptedRecord, Choice, GivenResult, OutcomeRequest
@@ -39,6 +40,7 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
     match earlier:
         case None:
             call.label(None)
+            warn_before_repeating(call)
             if call.attempt.history.markers.discarded and call.definition.options.at_most_once:
                 return await _ask_if_undone(call)
             return _NO_WORK
@@ -48,6 +50,7 @@ async def reuse_earlier_work(call: StepCall, begun: Recorded | None) -> EarlierW
             return EarlierWork(await _ask_if_same_call(call, request))
         case Recorded(completed=None) as unfinished:
             call.label(unfinished)
+            warn_before_repeating(call)
             return EarlierWork(await _resume(call, unfinished), unfinished.retries)
         case finished:
             return EarlierWork(finished.completed)

@@ -23,6 +23,7 @@ from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.abandoned_threads import report_thread
+from osprotocol._runtime.operations.discarded_results import warn_earlier_retry
 from osprotocol._runtime.operations.interruption import is_worker_stopping, may_come_from_sigterm, wait_for_stop_notice
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
@@ -97,14 +98,17 @@ class Try:
         step: what its code sees of it. None until the function is about to be called.
     """
 
-    __slots__ = ("_call", "_has_thread", "_is_abandoned", "_is_cleanup", "_number", "_slots", "started_at", "step")
+    __slots__ = (
+        "_call", "_has_thread", "_is_abandoned", "_is_cleanup", "_is_discarded", "_number", "_slots", "started_at",
+        "step",
+    )  # fmt: skip
 
     def __init__(self, call: StepCall, slots: Slots | None, number: int) -> None:
         self._call, self._slots, self._number = call, slots, number
         self.started_at = call.attempt.worker.clock.now()
         self.step: RunningStep | None = None
         self._is_cleanup = call.attempt.cancellation.is_delivered
-        self._has_thread = self._is_abandoned = False
+        self._has_thread = self._is_abandoned = self._is_discarded = False
 
     # --------------------------------------------------------------- the verdict
 
@@ -139,7 +143,19 @@ class Try:
 
     def failure_entry(self, error: BaseException) -> c.Entry:
         """Return the record of a failure that no code will see."""
-        return self._call.entry("step.failed", encode(error_info(error)), self.started_at)
+        kind = c.DISCARDED_RESULT if self._is_discarded else "step.failed"
+        return self._call.entry(kind, encode(error_info(error)), self.started_at)
+
+    def _discard_result(self) -> None:
+        """Record that the function has returned although it was cut off, so that a retry which repeats it says so."""
+        call = self._call
+        self._is_discarded = not call.definition.options.at_most_once  # or else a person decides, and needs no warning
+        is_recorded_by_cancel = self.is_cancelled and not self._is_abandoned
+        if is_recorded_by_cancel:
+            return
+        call.attempt.out.record_late(self.failure_entry(StoppedEarly()))
+        if self._is_discarded:
+            warn_earlier_retry(call)
 
     # ----------------------------------------------------------------- executing
 
@@ -224,6 +240,7 @@ class Try:
         """Encode what the function has returned, if that is the result of finished work."""
         attempt, definition = self._call.attempt, self._call.definition
         if self.ending(None) is Ending.CUT_OFF:
+            self._discard_result()
             raise StoppedEarly
         if step.timeout_error is not None:
             self._call.branch.uncancel()
@@ -339,8 +356,11 @@ class Try:
         call, error = self._call, done.exception()
         if error is None and done.result() is _NOT_STARTED:
             return
-        if self.ending(error) is not Ending.FINISHED:
-            entry = self.failure_entry(error or StoppedEarly())
+        if error is None and self.ending(None) is Ending.CUT_OFF:
+            self._discard_result()
+            return
+        if error is not None:
+            entry = self.failure_entry(error)
         else:
             try:
                 entry = call.result_entry(call.definition.result.dump(done.result())[0], self.started_at)

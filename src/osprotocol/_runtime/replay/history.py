@@ -65,6 +65,7 @@ class History:
     What has happened to the run:
         input, chapter: the JSON with which the chapter began, and its number, from 1.
         answered: by position, the event that decided the newest request there, or recorded the end of the child run.
+        discarded_results: the steps that returned after they had seen their stop signal.
         held_children: the events which say that the cleanup of a child run needs attention.
         abandoned_threads: by its id, the event of each thread that undos may have to wait for.
         mismatched_codes: the code versions that mismatched at the run's current point.
@@ -76,6 +77,7 @@ class History:
 
     crashes: tuple[Crash, ...] = ()
     carried: tuple[Recorded, ...] = ()
+    discarded_results: tuple[Recorded, ...] = ()
     retry_event = 0
     earlier_patches: Set[str] = frozenset()
     input: str | None = None

@@ -290,6 +290,7 @@ class JournalReader:
 
     def _late_result(self, event: Event) -> None:
         history = self._history
+        history.discarded_results += _discarded_steps(event)
         late = _late_step(event, self._code)
         if late is None or history.markers.is_discarded(late.position):
             return
@@ -389,6 +390,14 @@ def _read_key(event: Event, operation: Recorded) -> None:
     if may_have_key:
         fields = decode(event.value)
         operation.key = fields.get(KEY) if isinstance(fields, dict) else None
+
+
+def _discarded_steps(event: Event) -> tuple[Recorded, ...]:
+    """Return the step of a late result if it returned after it had seen its stop signal; otherwise nothing."""
+    fields = decode(event.value)
+    if not isinstance(fields, dict) or fields.get("finished") is not False:
+        return ()
+    return (Recorded("step", event.name, fields.get("digest"), begun=event._replace(position=fields["key"])),)
 
 
 def _late_step(event: Event, code: str | None) -> Recorded | None:
