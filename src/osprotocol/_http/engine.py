@@ -63,6 +63,7 @@ from osprotocol.protocol._pruning import Removed
 from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol._stream import StreamItem
 from osprotocol.protocol._wire import Wire
+from osprotocol.protocol.cancel import _OWN_TIMEOUT
 from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.http import BackfillBody, Me, PruneBody, ReasonBody
@@ -130,6 +131,7 @@ class HttpEngine:
         self._loop = asyncio.get_running_loop()
         self._process = os.getpid()
         self._closed = False
+        self._takes_own_timeout = False
 
     async def begin(self) -> None:
         """Ask who we are and what can be started.
@@ -141,6 +143,7 @@ class HttpEngine:
             me = load(Me, await self.calls.get("/me", patient=False))
             self.person = me.name
             self.calls.takes_notes = NOTES in me.features
+            self._takes_own_timeout = _OWN_TIMEOUT in me.features
             await self._load_workflows()
         except (ValueError, TypeError, LookupError, AttributeError):
             raise EngineError(
@@ -240,8 +243,17 @@ class HttpEngine:
     async def _load_workflows(self) -> None:
         self._info_by_name = {info.name: info for info in await self._items(WorkflowInfo, "/workflows")}
 
+    def _as_server_takes(self, options: RunOptions) -> RunOptions:
+        """Return options that the server accepts, and log it if they have lost their own cleanup limit."""
+        if self._takes_own_timeout or not options._has_own_ten_seconds:
+            return options
+        problem = NotSupportedError("Cancel.has_own_timeout", "http", "upgrade the server, or set 10_001")
+        self._errors.report("the server takes graceful_timeout_ms=10_000 for the default", problem)
+        return options._with_default_cleanup_timeout()
+
     async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
         """Post a start, in a step or callback with the starters of its run."""
+        options = options and self._as_server_takes(options)
         if options is not None and (options.start_at or options.expires):
             start_at = for_server(options.start_at, self.clock)
             options = replace(options, start_at=start_at, expires=for_server(options.expires, self.clock))
@@ -334,6 +346,7 @@ class HttpEngine:
 
     @_asking
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
+        schedule = schedule._replace(options=self._as_server_takes(schedule.options))
         return await self._schedule("/schedules", bodies.schedule_body(schedule), by)
 
     @_asking

@@ -94,6 +94,7 @@ class Start(NamedTuple):
     has_declared_timeout: bool | None = None
     has_timed_ancestor: bool | None = None
     start_functions: str | None = None
+    has_own_cleanup_timeout: bool | None = None
     former_input: bytes | None = None  # with its sets unsorted, as an existing run with its key may have it
     former_line: str | None = None  # likewise, as the runs that it shares its own limit with may have it
 

@@ -70,6 +70,7 @@ class Schedule(NamedTuple):
         set_by: who set it last, and so starts its runs.
         skipped_in_a_row: how many of the newest ticks were skipped.
         error: why the newest tick could not be computed or started.
+        has_own_cleanup_timeout: as for a run. Among the `options`, releases up to 0.5.0 would reject it.
     """
 
     name: str
@@ -92,6 +93,7 @@ class Schedule(NamedTuple):
     set_by: str | None = None
     skipped_in_a_row: int = 0
     error: str | None = None
+    has_own_cleanup_timeout: bool | None = None
 
     @property
     def timing(self) -> Rule:

@@ -109,6 +109,8 @@ class RunState:
         active_periods: JSON of the periods in `active_us` that may turn out to be downtime; see `active_clock`.
         start_functions: JSON of the names of the deciding functions that its start gave, such as ``should_retry``.
         saga: ``open`` inside a block of `ctx.saga`, ``undoing`` while one rolls back. None after the run's end.
+        has_own_cleanup_timeout: its program has set a ``graceful_timeout_ms`` that equals the default. Releases up to
+            0.5.0 do not record that.
     """
 
     key: int = 0
@@ -184,6 +186,7 @@ class RunState:
     active_periods: str | None = None
     start_functions: str | None = None
     saga: str | None = None
+    has_own_cleanup_timeout: bool | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -302,7 +305,7 @@ _IMMUTABLE = frozenset(
     ("key", "id", "workflow", "version", "judged", "parent", "parent_id", "position", "depth", "labels")
 ) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
 _IMMUTABLE |= {"queue", "expires_at", "keep_us", "started_in"}
-_IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions"}
+_IMMUTABLE |= {"has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """What a change may leave different."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields

@@ -16,7 +16,7 @@ from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
-SCHEMA_VERSION = 19
+SCHEMA_VERSION = 20
 MIGRATIONS = {
     1: read_sql("_postgres", "version_1.sql") + read_sql("_postgres", "views.sql"),
     2: read_sql("_postgres", "version_2.sql"),
@@ -37,9 +37,10 @@ MIGRATIONS = {
     17: read_sql("_postgres", "version_17.sql"),
     18: read_sql("_postgres", "version_18.sql"),
     19: read_sql("_postgres", "version_19.sql"),
+    20: read_sql("_postgres", "version_20.sql"),
 }
 """SQL that takes a schema from the version before to the version that is the key."""
-OLDEST = {1: 1, **dict.fromkeys(range(2, 20), 2)}
+OLDEST = {1: 1, **dict.fromkeys(range(2, 21), 2)}
 """The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
 
 Code of version 1 would replay all chapters of a run as one."""

@@ -53,7 +53,7 @@ _RARE = (
 _OPTIONAL = (
     *(column for column in _RARE if getattr(RunState(), column) is None),
     *("parent", "parent_id", "position", "origin", "idempotency_key", "when_full", "queue", "expires_at", "keep_us"),
-    *("started_in", "has_declared_timeout", "has_timed_ancestor", "start_functions"),
+    *("started_in", "has_declared_timeout", "has_timed_ancestor", "start_functions", "has_own_cleanup_timeout"),
 )
 """Columns that are null in most new runs."""
 _ZERO = (

@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import InitVar, dataclass, field
 from datetime import timedelta
-from typing import Any, TypedDict
+from typing import Any, Final, TypedDict
 
 from osprotocol import _compat
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
+
+_DEFAULT_TIMEOUT_MS: Final = int("10000")
+"""No literal is this object, so ``is`` tells the default from an equal limit that a program has written.
+
+A `Cancel` without a limit holds this object. `dataclasses.replace` and `asdict` therefore pass the default on as such.
+"""
+_OWN_TIMEOUT: Final = "hasOwnTimeout"
+"""The name of `Cancel.has_own_timeout` in JSON, and of the feature by which a server announces that it accepts it."""
 
 
 @dataclass(frozen=True, init=False)
@@ -18,18 +26,22 @@ class Cancel(Options):
     Attributes:
         reason: the default reason, used if you pass none to `cancel()`.
         graceful: whether cleanup code runs before the run ends. It may use steps.
-        graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take. Under the default of ten
-            seconds, the retry delays of its steps do not count, up to an hour in all.
+        graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take. Unless you set it, the
+            retry delays of its steps do not count, up to an hour in all.
         before_cancel: called without arguments before the cancellation. If it returns False, the run continues. Not
             stored.
         after_cancel: called when the run is cancelled, with the reason if it takes an argument. Not stored.
+        has_own_timeout: whether that limit was set. In Python, passing it is enough. In JSON, 10000 counts as the
+            default unless this is true.
     """
 
     reason: str | None = None
     graceful: bool = True
-    graceful_timeout_ms: int = field(default=10_000, metadata=DURATION)
+    graceful_timeout_ms: int = field(default=_DEFAULT_TIMEOUT_MS, metadata=DURATION)
     before_cancel: Callable[[], Any] | None = field(default=None, metadata=FUNCTION)
     after_cancel: Callable[..., Any] | None = field(default=None, metadata=FUNCTION)
+    # No field, so that equality, and the JSON and digest of a `Cancel` among a run's values, are those of the releases.
+    has_own_timeout: InitVar[bool] = False
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -37,9 +49,10 @@ class Cancel(Options):
         reason: str | None = None,
         *,
         graceful: bool = True,
-        graceful_timeout_ms: int | timedelta = 10_000,
+        graceful_timeout_ms: int | timedelta = _DEFAULT_TIMEOUT_MS,
         before_cancel: Callable[[], Any] | None = None,
         after_cancel: Callable[[str | None], Any] | Callable[[], Any] | None = None,
+        has_own_timeout: bool = False,
     ) -> None:
         super().__init__(
             reason=reason,
@@ -47,7 +60,28 @@ class Cancel(Options):
             graceful_timeout_ms=duration_ms(graceful_timeout_ms, "Cancel.graceful_timeout_ms"),
             before_cancel=before_cancel,
             after_cancel=after_cancel,
+            has_own_timeout=has_own_timeout or graceful_timeout_ms is not _DEFAULT_TIMEOUT_MS,
         )
+
+    def __post_init__(self, has_own_timeout: bool) -> None:
+        is_default = not has_own_timeout and self.graceful_timeout_ms == _DEFAULT_TIMEOUT_MS
+        vars(self)["has_own_timeout"] = not is_default
+        if is_default:
+            vars(self)["graceful_timeout_ms"] = _DEFAULT_TIMEOUT_MS
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self.__post_init__(state.get("has_own_timeout", False))  # a pickle of a release up to 0.5.0 lacks it
+
+    @property
+    def _has_own_ten_seconds(self) -> bool:
+        """Whether only `has_own_timeout` tells its limit from the default. Releases up to 0.5.0 reject that field."""
+        return vars(self)["has_own_timeout"] and self.graceful_timeout_ms == _DEFAULT_TIMEOUT_MS
+
+    def to_wire(self) -> dict[str, Any]:
+        """Return the options as JSON data, with ``hasOwnTimeout`` only if the limit needs it."""
+        wire = super().to_wire()
+        return wire | {_OWN_TIMEOUT: True} if self._has_own_ten_seconds else wire
 
 
 class CancelDict(TypedDict, total=False):
@@ -61,3 +95,5 @@ class CancelDict(TypedDict, total=False):
     beforeCancel: Callable[[], Any] | None
     after_cancel: Callable[[str | None], Any] | Callable[[], Any] | None
     afterCancel: Callable[[str | None], Any] | Callable[[], Any] | None
+    has_own_timeout: bool
+    hasOwnTimeout: bool

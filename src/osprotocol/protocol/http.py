@@ -411,6 +411,7 @@ class Me(Wire):
         via: ``session`` or ``token ID``.
         workflows: the workflows that the person, or the token, can use; None means all.
         features: what this server accepts that earlier ones reject. ``notes``: that field, in bodies with a value.
+            ``hasOwnTimeout``: that field of `Cancel`.
     """
 
     name: str

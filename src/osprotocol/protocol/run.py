@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import cache, cached_property
@@ -220,9 +220,21 @@ class RunOptions(Options, Generic[_R_contra]):
 
     def to_wire(self) -> dict[str, Any]:
         """Return the options as JSON data. Newer ones are omitted unless set, because earlier releases reject them."""
-        return {
-            name: value for name, value in super().to_wire().items() if name not in _NEWER or value not in (None, [])
-        }
+        wire = super().to_wire()
+        if self.cancel is not None:
+            wire["cancel"] = self.cancel.to_wire()
+        return {name: value for name, value in wire.items() if name not in _NEWER or value not in (None, [])}
+
+    @property
+    def _has_own_ten_seconds(self) -> bool:
+        """Whether its JSON has ``cancel.hasOwnTimeout``, which releases up to 0.5.0 reject."""
+        return self.cancel is not None and self.cancel._has_own_ten_seconds
+
+    def _with_default_cleanup_timeout(self) -> RunOptions[_R_contra]:
+        """Return options that have their own ten seconds as those releases can read them."""
+        assert self.cancel is not None
+        cancel = replace(self.cancel, graceful_timeout_ms=Cancel.graceful_timeout_ms, has_own_timeout=False)
+        return replace(self, cancel=cancel)
 
     @cached_property
     def has_functions(self) -> bool:

@@ -50,6 +50,7 @@ _FILES = (
     "remedies",
     "cleanup",
     "held_cleanup",
+    "cleanup_limits",
     "timeout",
     "parent_timeouts",
     "deployed_timeouts",

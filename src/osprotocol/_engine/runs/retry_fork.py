@@ -151,6 +151,7 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
         started_in=state.started_in or state.parent_id,
         has_declared_timeout=state.has_declared_timeout,
         start_functions=state.start_functions,
+        has_own_cleanup_timeout=state.has_own_cleanup_timeout,
     )
 
 

@@ -127,6 +127,8 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     # A declared schedule passes no arguments, so each run gets the defaults that the code has now.
     data = workflow.parameters.dump((), {}) if schedule.set_by == DECLARED else schedule.input.encode()
     start = starts.build(workflow, data, options, schedule.set_by)
+    if schedule.has_own_cleanup_timeout and options.cancel is not None:  # an older release may have replaced them
+        start = start._replace(has_own_cleanup_timeout=True)
     if isinstance(expires := options.expires or workflow.options.expires, timedelta):
         start = start._replace(expires_at=tick + to_ms(expires) * US_PER_MS)
     labels = RunLabels.parse(start.labels).with_user({LABEL: schedule.name, TICK: to_iso(tick)})
@@ -192,8 +194,15 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
         raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", limits.PAYLOAD_BYTES)
     rule, zone, since = check_rule(new.rule, new.zone, now)
     since -= since % US_PER_MS  # labels and HTTP have milliseconds
-    options_json = encode(options.to_wire())
-    return Schedule(new.name, new.workflow, rule, zone, new.data.decode(), options_json, new.overlap, since, now, None)
+    input_json, options_json = new.data.decode(), _stored_options(options)
+    schedule = Schedule(new.name, new.workflow, rule, zone, input_json, options_json, new.overlap, since, now, None)
+    return schedule._replace(has_own_cleanup_timeout=options._has_own_ten_seconds or None)
+
+
+def _stored_options(options: RunOptions) -> str:
+    """Return the JSON of a schedule's options, without what has a column of its own."""
+    stored = options._with_default_cleanup_timeout() if options._has_own_ten_seconds else options
+    return encode(stored.to_wire())
 
 
 def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) -> Schedule:

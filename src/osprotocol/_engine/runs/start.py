@@ -95,10 +95,13 @@ class StartCommands:
     def _with_rare_options(
         self, start: c.Start, workflow: Workflow[..., Any], data: bytes, options: RunOptions
     ) -> c.Start:
-        """Add what most runs lack: functions that decide about the run, a limit, an expiry and ``keep``."""
+        """Add what most runs lack: functions that decide about the run, limits, an expiry and ``keep``."""
         declared = workflow.options
         if options.retry or options.cancel or declared.cancel:
             start = _with_functions(start, options, declared)
+        cancel = options.cancel or declared.cancel
+        if cancel is not None and cancel._has_own_ten_seconds:
+            start = start._replace(has_own_cleanup_timeout=True)
         if limit := options.limit or declared.limit:
             start = _with_limit(start, workflow, data, limit, is_declared=options.limit is None)
         if expires := options.expires or declared.expires:

@@ -15,7 +15,8 @@ _RETRY_DELAYS_US = 3_600 * US_PER_S
 
 
 def _has_default_limit(state: RunState) -> bool:
-    return parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
+    has_ten_seconds = parse_policy(state.policy).graceful_timeout_ms == Policy().graceful_timeout_ms
+    return has_ten_seconds and not state.has_own_cleanup_timeout
 
 
 def _allowed_delays_us(state: RunState) -> int:

@@ -131,6 +131,7 @@ CREATE TABLE runs (
   active_periods TEXT,
   start_functions TEXT,
   saga TEXT,
+  has_own_cleanup_timeout INTEGER,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
@@ -459,7 +460,8 @@ CREATE TABLE schedules (
   created_at INTEGER NOT NULL,
   set_by TEXT,
   skipped_in_a_row INTEGER NOT NULL DEFAULT 0,
-  error TEXT
+  error TEXT,
+  has_own_cleanup_timeout INTEGER
 ) STRICT;
 CREATE INDEX schedules_next ON schedules (workflow, next_at) WHERE next_at IS NOT NULL;
 CREATE INDEX runs_scheduled ON runs (iif(json_valid(labels), labels ->> 'schedule', NULL), created_at)

@@ -18,6 +18,7 @@ from osprotocol._values.notes_field import NOTES
 from osprotocol._values.redaction import redact
 from osprotocol.protocol._wire import GivenInstant, Wire, json_of
 from osprotocol.protocol.audit import Decision
+from osprotocol.protocol.cancel import _OWN_TIMEOUT
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import AuditEntry, Me, TokenInfo, UserInfo
 from osprotocol.server.auth.authenticator import acting_as, authenticator_of
@@ -148,7 +149,7 @@ async def _me(here: ScopedState) -> Me:
         away=None if user is None else user.away,
         via=who.via,
         workflows=None if who.workflows is None else tuple(sorted(who.workflows)),
-        features=(NOTES,),
+        features=(NOTES, _OWN_TIMEOUT),
     )
 
 
