@@ -22,6 +22,8 @@ _MODULES = (
     "fifth_release.refunds",
     "fifth_release.graphs",
     "fifth_release.sessions",
+    "sixth_release.policies",
+    "sixth_release.siblings",
 )
 _DUMP = Path("agents", "sqlite.sql.xz")
 DUMP_BY_RELEASE = {release: RECORDED / release / _DUMP for release in RELEASES[RELEASES.index("762eaf45") + 1 :]}

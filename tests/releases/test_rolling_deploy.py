@@ -31,6 +31,7 @@ FORMAT_BY_RELEASE = {
     "762eaf45": FIRST_FORMAT,
     "f22270a5": STABLE_REPLAY,
     "a2245f52": SAFE_RECOVERY,
+    "519f41e5": SAGAS,
 }
 """The newest format that each release with PostgreSQL knows."""
 

@@ -16,9 +16,10 @@ from .scenario import EFFECTS, PHASE, SCENARIOS
 _PATIENCE_S = 200
 _IS_FIRST = not hasattr(osprotocol.Context, "continue_with")
 _SUBJECTS_OF_THE_FOURTH = ("stops", "unions", "sets", "positions", "conversations", "queues")
-_SUBJECTS_OF_THE_FIFTH = ("watching", "late_results", "kills", "cleanups")
-_FINISHED_LAST = ("cancelled_afterwards",)
-"""A cleanup has ten seconds. On a busy machine, replaying all other runs beside it takes longer."""
+_SUBJECTS_OF_THE_FIFTH = ("watching", "late_results", "kills")
+_SUBJECTS_OF_THE_SIXTH = ("ledger", "rejections", "outages", "sagas", "rollbacks", "stopped_work", "time_limits")
+_FINISHED_LAST = ("cancelled_afterwards", "cancelled after the upgrade")
+"""How the names of cancels begin. A cleanup has ten seconds, and a busy machine replays the other runs for longer."""
 
 
 def load(modules):
@@ -38,6 +39,10 @@ def usual_modules():
         modules += ["scenario", "bank", *(f"fourth_release.{subject}" for subject in _SUBJECTS_OF_THE_FOURTH)]
     if find_spec("osprotocol.celery"):
         modules += [f"fifth_release.{subject}" for subject in _SUBJECTS_OF_THE_FIFTH]
+    if hasattr(osprotocol.Context, "saga"):
+        modules += [f"sixth_release.{subject}" for subject in _SUBJECTS_OF_THE_SIXTH]
+    if find_spec("osprotocol.celery"):
+        modules.append("fifth_release.cleanups")  # last, since its runs are stored within the time of their cleanup
     return modules
 
 
@@ -65,7 +70,7 @@ async def finish_together(client, runs):
 async def finish(url, stored):
     settings = load(stored["modules"])
     first = dict(stored["runs"])
-    last = {name: first.pop(name) for name in _FINISHED_LAST if name in first}
+    last = {name: first.pop(name) for name in stored["runs"] if name.startswith(_FINISHED_LAST)}
     async with osprotocol.connect(url, durability="off", **settings) as client:
         result_by_name = await finish_together(client, first) | await finish_together(client, last)
     print(json.dumps({"results": result_by_name, "effects": sorted(EFFECTS), "payments": sorted(PAYMENTS)}))
