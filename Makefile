@@ -48,7 +48,7 @@ test: export PYTHONHASHSEED := $(TEST_SEED)
 test-%: export PYTHONHASHSEED := $(TEST_SEED)
 
 .DEFAULT_GOAL := help
-.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image test-windows chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
+.PHONY: help help-all setup setup-agents setup-postgres gate next-slice test-full test-psycopg-oldest test-agent-protocols bench-calls lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-celery-older test-celery-reference test-celery-suite test-sign-in test-image test-windows chaos-postgres test-wheel test-last-release add-release lab lab-long publish-lab run serve expenses chat bench bench-server bench-growth bench-many bench-processes bench-agents docs site test-search pictures format lock clean
 
 # `make help` lists the targets whose comment begins with ##, and `make help-all` also those with #.
 list_targets = awk -F ':.* $(1) ' '/^[a-z-]+:.* $(1) / { printf "  make %-$(2)s %s\n", $$1, $$2 }' Makefile
@@ -206,6 +206,9 @@ chaos-postgres: setup # Kill, freeze and cut workers, servers and database nodes
 
 test-wheel: setup # Build the wheel and try it in a clean environment without extras
 	$(BIN)/python .ci/check_wheel.py
+
+test-last-release: setup # Run the last release's conformance scenarios, unchanged from git, against today's source
+	$(BIN)/python -m tests.releases.last_scenarios $(SELECT) $(PYTEST_ARGS)
 
 add-release: setup # Record a release for the compatibility tests: make add-release REVISION=v0.2.0
 	$(BIN)/python -m tests.releases $(REVISION)

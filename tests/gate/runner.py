@@ -26,6 +26,7 @@ class Result:
     target: str
     has_passed: bool
     seconds: float
+    skipped_because: str | None = None
 
 
 def run_stages(stages: Sequence[Stage], record: Path, *, resume: bool = False, root: Path = ROOT) -> bool:
@@ -71,6 +72,8 @@ def _run_in_lanes(stages: Sequence[Stage], run: Callable[[Stage], None]) -> None
 
 
 def _run(stage: Stage, root: Path) -> Result:
+    if reason := stage.reason_to_skip():
+        return Result(stage.target, has_passed=True, seconds=0, skipped_because=reason)
     command = ["make", "--no-print-directory", stage.target, f"SELECT={' '.join(stage.selection)}"]
     began = time.monotonic()
     with _temporary_files(stage) as variables, _output_of(stage) as output:
@@ -124,7 +127,7 @@ def _read(record: Path) -> dict[str, Result]:
 
 
 def _write(record: Path, results: dict[str, Result]) -> None:
-    passed = [asdict(result) for result in results.values() if result.has_passed]
+    passed = [asdict(result) for result in results.values() if result.has_passed and not result.skipped_because]
     record.parent.mkdir(exist_ok=True)
     record.write_text(json.dumps(passed), encoding="utf-8")
 
@@ -135,6 +138,8 @@ def _print_summary(stages: Sequence[Stage], results: dict[str, Result], earlier:
         result = results.get(stage.target)
         if result is None:
             print(f"{stage.target:22}not finished")
+        elif result.skipped_because:
+            print(f"{stage.target:22}skipped: {result.skipped_because}")
         elif stage.target in earlier:
             print(_row(stage.target, "passed", result.seconds), " in an earlier run")
         elif result.has_passed:

@@ -1,6 +1,6 @@
 """The stages of `make gate` and `make test-full`. Each is a make target."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from fnmatch import fnmatch
 from functools import partial
@@ -9,6 +9,7 @@ from typing import Literal
 from tests.files import ROOT, own_files
 from tests.gate.listing import collect
 from tests.gate.rotation import SLICES
+from tests.releases.catalog import missing_history
 
 
 class UnknownAreaError(Exception):
@@ -29,6 +30,7 @@ class Stage:
         watches: patterns of paths. If one has changed, the gate runs the stage out of turn.
         areas: `make test-full` runs all of the stage for these.
         selection: the arguments with which pytest narrows it.
+        reason_to_skip: returns why the stage cannot run in this checkout, or None.
     """
 
     target: str
@@ -39,6 +41,7 @@ class Stage:
     watches: tuple[str, ...] = ()
     areas: tuple[str, ...] = ()
     selection: tuple[str, ...] = ()
+    reason_to_skip: Callable[[], str | None] = lambda: None
 
 
 _background = partial(Stage, lane="background")
@@ -58,6 +61,13 @@ STAGES = (
     # The tests on PostgreSQL wait the most, so they leave room for the background.
     Stage("test-postgres", "postgres", lane="foreground", is_sliced=True, areas=("postgres",)),
     Stage("test-slow", "slow", lane="foreground", is_sliced=True),
+    Stage(
+        "test-last-release",
+        lane="foreground",
+        is_sliced=True,
+        areas=("conformance", "releases"),
+        reason_to_skip=missing_history,
+    ),
     # This installs the agent frameworks, so the stages above show that nothing else needs them.
     Stage("test-agents", "agents", is_sliced=True, areas=("agents",)),
     Stage("test-psycopg-oldest", turns=[0], areas=("postgres",)),

@@ -62,6 +62,12 @@ def test_the_foreground_runs_beside_the_background(tmp_path):
     assert run_stages(stages, tmp_path / "record.json", root=tmp_path)
 
 
+def test_the_summary_says_why_a_stage_was_skipped(tmp_path, capfd):
+    stages = [Stage("no-such-target", reason_to_skip=lambda: "there is no history")]
+    assert run_stages(stages, tmp_path / "record.json", root=tmp_path)
+    assert re.search(r"no-such-target +skipped: there is no history", capfd.readouterr().out)
+
+
 def test_resuming_runs_only_what_has_not_passed(run):
     run(failing="first")
     assert run(resume=True) == (True, ["first"])

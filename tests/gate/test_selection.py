@@ -58,6 +58,12 @@ def test_every_stage_but_the_long_tests_and_the_repeats_on_older_celery_has_a_tu
     assert set(targets(STAGES)) - in_a_round == {"test-long", "test-celery-older"}
 
 
+def test_every_gate_runs_its_slice_of_the_last_releases_scenarios():
+    stages = [stage for number in range(SLICES) for stage in stages_of_gate(number)]
+    selections = [stage.selection for stage in stages if stage.target == "test-last-release"]
+    assert selections == [(f"--slice={number}",) for number in range(SLICES)]
+
+
 def test_one_slice_uses_the_newest_agent_frameworks():
     assert sum("test-agents-newest" in targets(stages_of_gate(number)) for number in range(SLICES)) == 1
 

@@ -24,9 +24,16 @@ def is_in_history(release: str) -> bool:
     return found.returncode == 0
 
 
-def check_out(release: str, folder: Path) -> Path:
-    """Write the files of a release into a folder, and return the folder."""
-    archive = subprocess.run(["git", "-C", ROOT, "archive", release], stdout=subprocess.PIPE, check=True).stdout
+def missing_history() -> str | None:
+    """Return why the source of the last release cannot be checked out, or None if it can."""
+    if is_in_history(RELEASES[-1]):
+        return None
+    return f"git does not find the commit {RELEASES[-1]} here"
+
+
+def check_out(release: str, folder: Path, *paths: str) -> Path:
+    """Write the files of a release into a folder, all of them or those under `paths`, and return the folder."""
+    archive = subprocess.run(["git", "-C", ROOT, "archive", release, *paths], stdout=subprocess.PIPE, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(folder, filter="data")
     return folder

@@ -1,0 +1,34 @@
+"""Run the last release's conformance scenarios against today's source. Other arguments go to pytest."""
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.releases.catalog import RELEASES, ROOT, check_out, missing_history
+
+_SCENARIOS = "tests/conformance/scenarios"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.releases.last_scenarios", description=__doc__, allow_abbrev=False
+    )
+    parser.add_argument("--slice", type=int, metavar="NUMBER", help="run only what the gate runs in this slice")
+    options, pytest_arguments = parser.parse_known_args()
+    if reason := missing_history():
+        parser.exit(message=f"The last release's scenarios are skipped: {reason}.\n")
+    with tempfile.TemporaryDirectory(prefix="osp-release-") as scratch:
+        checkout = check_out(RELEASES[-1], Path(scratch), _SCENARIOS)
+        variables = {
+            "RELEASED_SCENARIOS": str(checkout / _SCENARIOS),
+            "RELEASED_SCENARIOS_SLICE": "" if options.slice is None else str(options.slice),
+        }
+        command = [sys.executable, "-m", "pytest", Path(__file__).with_name("suite.py"), *pytest_arguments]
+        sys.exit(subprocess.run(command, cwd=ROOT, env=os.environ | variables).returncode)
+
+
+if __name__ == "__main__":
+    main()

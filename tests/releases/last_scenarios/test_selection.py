@@ -1,0 +1,24 @@
+"""Which of the last release's scenarios the gate runs."""
+
+from collections import Counter
+
+from tests.gate.rotation import SLICES
+from tests.releases.last_scenarios.selection import Trial, is_in_slice
+
+FILE = "tests/conformance/scenarios/late.py"
+
+
+def turns_of(trial, exceptions=None, changed=()):
+    return sum(is_in_slice(trial, number, exceptions or {}, changed) for number in range(SLICES))
+
+
+def test_each_trial_runs_once_in_a_round():
+    assert Counter(turns_of(Trial(f"scenario_{number}", "http", FILE)) for number in range(50)) == {1: 50}
+
+
+def test_an_exception_runs_in_every_slice():
+    assert turns_of(Trial("pays", "http", FILE), exceptions={"pays": "It paid twice."}) == SLICES
+
+
+def test_the_scenarios_of_a_changed_file_run_in_every_slice():
+    assert turns_of(Trial("pays", "parking", FILE), changed=[FILE]) == SLICES
