@@ -20,7 +20,10 @@ Also the tool calls that `run_graph` hands over to `Durable`, which 0.4.0 would 
 SAGAS: Final = 5
 """The blocks of `ctx.saga`, whose undos an older worker would not run."""
 RESOLVED_CLAUSES: Final = 6
-"""The cleanup of a stopped branch behind an `except` clause that 0.5.0 would judge by its spelling."""
+"""The cleanup of a stopped branch behind an `except` clause that 0.5.0 would judge by its spelling.
+
+Also the error of a tool that has waited for other tools, which 0.5.0 would raise before their results.
+"""
 NEWEST_FORMAT: Final = RESOLVED_CLAUSES
 
 

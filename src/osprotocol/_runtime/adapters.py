@@ -4,6 +4,7 @@
 - `current_host()` is the `ctx.host` around that code. It looks up what the journal has, as `PastOperation`.
 - `call_as_step` makes a step, and `as_agent_step` opens a running one to its adapter.
 - `storage_in_step` and `storage_in_code` keep the record of a tool call.
+- `ParallelCalls` holds the error of a tool call back until the steps beside it have ended.
 
 Nothing here hands out the attempt, its parts or its records. If an adapter needs more, add an operation.
 """
@@ -33,6 +34,7 @@ from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.hosting.hosted import Hosted, hosting, recent_snapshots
 from osprotocol._runtime.hosting.numbering import subject_of_next
+from osprotocol._runtime.hosting.parallel_calls import ParallelCalls as ParallelCalls
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.inputs import InterruptAnswer as InterruptAnswer

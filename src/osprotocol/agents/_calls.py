@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._runtime.adapters import (
     CallStorage,
+    ParallelCalls,
     digest_of_arguments,
     storage_in_code,
     storage_in_step,
@@ -147,10 +148,14 @@ class Response:
     Args:
         name: identifies the response in its `ctx.host`.
         calls: as the model made them.
+
+    Attributes:
+        parallel: makes the calls, in a framework that cancels all of them after the first error.
     """
 
     def __init__(self, name: object = None, calls: Iterable[Call] = ()) -> None:
         self._name = name
+        self.parallel = ParallelCalls()
         self._waiting = [(one, self._record(place, one)) for place, one in enumerate(calls)]
 
     def _record(self, place: int | None, call: Call) -> CallRecord:

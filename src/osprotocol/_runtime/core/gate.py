@@ -34,6 +34,7 @@ class Gate:
     """
 
     is_shielded: Callable[[Branch], bool] | None = None
+    _barred: dict[Callable[[Branch], bool], list[Wait]] | None = None
 
     def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
         self.scheduler, self._claim, self._cursor = scheduler, scheduler.claim, cursor
@@ -103,7 +104,23 @@ class Gate:
             return True
         if self._claim.is_over or not self._cursor.is_caught_up:
             return True
+        if self._barred and self._waits_at_bar(branch) is not None:
+            return True
         return branch.group is not None and (branch.is_stopped or branch.may_be_stopped)
+
+    def bar(self, includes: Callable[[Branch], bool]) -> None:
+        """Let some branches start nothing until `unbar`, while the others go on. They are not `waiting` meanwhile."""
+        self._barred = {**(self._barred or {}), includes: []}
+
+    def unbar(self, includes: Callable[[Branch], bool]) -> None:
+        """End a `bar`, and let its branches check the gate again."""
+        assert self._barred is not None
+        for wait in self._barred.pop(includes):
+            self.scheduler.resolve(wait)
+
+    def _waits_at_bar(self, branch: Branch) -> list[Wait] | None:
+        """Return the waits at the first bar that includes a branch; None if no bar does."""
+        return next((waits for includes, waits in (self._barred or {}).items() if includes(branch)), None)
 
     @property
     def is_open(self) -> bool:
@@ -136,6 +153,9 @@ class Gate:
         if branch is not None and self._awaits_cancel(branch):
             self._exposed.append(Wait())
             return self._exposed[-1]
+        if branch is not None and (barred := self._waits_at_bar(branch)) is not None:
+            barred.append(Wait())
+            return barred[-1]
         self.waiting = self.waiting or []
         self.waiting.append(Wait())
         return self.waiting[-1]

@@ -54,6 +54,8 @@ _SKIPPED_CLEANUP = (
 
 
 hosting = cast("ContextVar[Hosted | None]", hosted_code)
+operation_branches: ContextVar[list[Branch] | None] = ContextVar("osprotocol_operation_branches", default=None)
+"""Collects the branches of the operations that are called in this context, except as the cleanup of a cancel."""
 
 
 class IdleChecks(set["Hosted"]):
@@ -121,7 +123,7 @@ class Hosted:
             self._outer.tasks.discard(task)
         self._branch.host(self)
         self.attempt.expect_end_of(self, self._position)
-        self._note_activity()
+        self.note_activity()
         try:
             with tracing_tasks(self.attempt.worker.loop):
                 if self._branch.is_stopped:
@@ -230,7 +232,7 @@ class Hosted:
         def cancel() -> None:
             assert self._task is not None
             self._has_seen_cancel |= self._task.cancel(reason)
-            self._note_activity()
+            self.note_activity()
             self.attempt.gate.let_cancel_spread()
 
         if self.attempt.cancellation.is_delivered and self.attempt.history.cancel.at is None:
@@ -296,7 +298,8 @@ class Hosted:
         attempt.cursor.claim(f"{prefix}1")
         self._callers.add(task := asyncio.current_task())
         branch.serve(task)
-        self._note_activity()
+        _collect(branch, task)
+        self.note_activity()
         try:
             value = await outcome
             for one in carried if call[0] == "ctx.step" else ():
@@ -317,7 +320,7 @@ class Hosted:
             self._unclaimed.discard(outcome)
             if branch in self._open:
                 self._withdraw(branch, group)
-            self._note_activity()
+            self.note_activity()
 
     def expose(self, ended: asyncio.Future[None]) -> None:
         """Note that the code gets parts, such as tokens, of a step that has not `ended`.
@@ -352,7 +355,7 @@ class Hosted:
                 with suppress(Renumbered):
                     value = await body(attempt, branch, *arguments)
                     break
-                self._note_activity()
+                self.note_activity()
             if not outcome.done():
                 outcome.set_result(value)
                 self._is_behind = True
@@ -372,7 +375,7 @@ class Hosted:
             del self._open[branch]
             if branch in self._withdrawn:
                 attempt.cancellation.remove(self._withdrawn.pop(branch))
-            self._note_activity()
+            self.note_activity()
             self._wake()
 
     def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
@@ -420,10 +423,10 @@ class Hosted:
     async def settle(self) -> None:
         """Yield until the code's other tasks have done all that they can do without waiting."""
         for _ in range(QUIET_ROUNDS):
-            self._note_activity()
+            self.note_activity()
             await asyncio.sleep(0)
 
-    def _note_activity(self) -> None:
+    def note_activity(self) -> None:
         """Keep the attempt busy, so that the run is not parked before the code has called all that it can."""
         if self.is_over:
             return
@@ -479,6 +482,13 @@ class Hosted:
                     return False
         others = (task for task in self.tasks if task not in self._callers and task not in branches)
         return all(task.done() or awaits_other_tasks(task) for task in others)
+
+
+def _collect(branch: Branch, caller: asyncio.Task[Any] | None) -> None:
+    collected = operation_branches.get()
+    is_cleanup = caller is not None and caller.cancelling() > 0
+    if collected is not None and not is_cleanup:
+        collected.append(branch)
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:

@@ -15,6 +15,7 @@ from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Wait, Withdrawn
 from osprotocol._runtime.failures import error_info, summary_of
+from osprotocol._runtime.hosting.parallel_calls import wake_held_errors
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.events import KEY
@@ -115,4 +116,6 @@ async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None
     attempt.agenda.add_timer(until, paused_us, event, call.branch, wait, is_retry=True)
     if attempt.cancellation.is_cleaning_up:
         attempt.cancellation.clock.exclude_retry_delay(wait.due_at)
+    if call.branch.group is not None:
+        wake_held_errors(attempt)
     await attempt.scheduler.outcome(call.branch, call.position, wait)

@@ -134,7 +134,7 @@ class Turn:
             return refusal(request, record.fields["blocked"])
         guards = ToolGuards(record, request, execute, self.durable)
         try:
-            result = await guards.pass_through(middleware)
+            result = await self._calls.parallel.run(partial(guards.pass_through, middleware), record, guards.jumps)
         except asyncio.CancelledError:
             result = note_result(request.runtime.config, guards.latest)
             self.transcript.note_finished(result if guards.has_ended else None)
