@@ -130,8 +130,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
         "run.woken": Sample(
-            "A timer of the run was due, or new code may wait for an unread message.",
-            {"by": "`sleep`, `retry`, `timeout`, `start` or `code`"},
+            "A timer of the run was due, new code may wait for an unread message, or a rollback may continue.",
+            {"by": "`sleep`, `retry`, `timeout`, `start`, `code` or `rollback`"},
             {"data": {"by": "sleep"}},
         ),
         "run.recovered": Sample(
@@ -476,7 +476,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         "run.retried": Sample("A new run retries this one.", _NEW, {"data": {"runId": NEXT}}),
         "run.forked": Sample("A new run was forked from this one.", _NEW, {"data": {"runId": NEXT}}),
         "run.offered": Sample(
-            "This run begins with the journal of another run.",
+            "This run begins with the journal of another run, or a retry repeats a failure that it had only replayed.",
             _SET_ASIDE | {"code": "identifies the code that made their records, if that is known"},
             {"data": {"forgotten": ["2"], "offered": []}},
         ),

@@ -71,6 +71,7 @@ ALLOWED_SCANS = {
     "count_late": "likewise, when metrics are asked for",
     "all_notifications": "a row for each address that an open request has; all of them are compared",
     "stop_webhooks": "all of them, in a copy",
+    "asking_rollbacks": "only the index of open attention, when a worker joins or is gone",
     "stopped_runs": "only the index of open attention, when a worker joins",
     "whole_audit": "verifying all of it, in a thread",
     "whole_audit_texts": "likewise",

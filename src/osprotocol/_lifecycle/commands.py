@@ -495,6 +495,10 @@ BY_NEW_CODE = '{"by":"code"}'
 """The value of its event."""
 
 
+class WakeRollback(NamedTuple):
+    """The work about which a rollback has asked a person may have ended."""
+
+
 class ChildChanged(NamedTuple):
     """A child run moved between the categories ``moving``, ``waiting`` and ``ended``; "" before it existed."""
 
@@ -590,6 +594,7 @@ Command = (
     | CorrectClock
     | Reconsider
     | WakeForNewCode
+    | WakeRollback
     | ChildChanged
     | ChildSpent
     | Note

@@ -14,6 +14,7 @@ from osprotocol._lifecycle.commands import (
     Fail,
     FailedTry,
     JudgeCancel,
+    PlanAgain,
     SetSaga,
     UnfinishedCleanup,
 )
@@ -73,6 +74,21 @@ def fail(transition: Transition, command: Fail) -> None:
     transition.set(owner=None, executing=False, attempt_at=None, active_us=0, active_since=None, wake=0, wake_at=None)
     if delay:
         transition.set(retry_at=transition.now + delay)
+    else:
+        transition.wake(number)
+
+
+def plan_again(transition: Transition, command: PlanAgain) -> None:
+    """Set records aside as a retry does. The attempt keeps its number and its timeout."""
+    transition.fence(command.epoch)
+    if transition.state.cancel == "cancelling":
+        raise transition.rejection("retry")
+    for position in (*command.forgotten, *command.offered):
+        transition.close_open_requests(position)
+    number = transition.emit("run.offered", {"forgotten": list(command.forgotten), "offered": list(command.offered)})
+    transition.set(owner=None, executing=False, wake=0, wake_at=None)
+    if command.not_before > transition.now:
+        transition.set(wake_at=command.not_before)
     else:
         transition.wake(number)
 

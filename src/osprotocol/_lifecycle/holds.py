@@ -19,6 +19,8 @@ STORED_HOLDS = ("pause", "request")
 """The holds that keep a run from being ready. They last until somebody acts on the run or on an ancestor."""
 RESTORED = "restored"
 """The reason of the attention request that holds a run in a restored backup."""
+REJECTION = "rejection"
+"""The reason of the one that holds a run whose code has not read that an approval was rejected."""
 
 
 def hold_on(state: RunState, first_at: int | None = None, *, is_queue_paused: bool = False) -> Hold | None:
@@ -56,9 +58,19 @@ def is_undo_request(request: RequestState) -> bool:
     return request.kind == "attention" and is_about_undo(request.kind, decode_or(request.payload, dict, {}))
 
 
+def is_about_unfinished_work(request: RequestState) -> bool:
+    """Return whether a rollback has asked this because a step or child run of its block had not ended."""
+    return is_undo_request(request) and decode_or(request.payload, dict, {}).get("problem") == "running"
+
+
 def is_about_undo(kind: str, payload: object) -> bool:
     """As `is_undo_request`, for the kind and the decoded payload of a request."""
     return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == UNDO
+
+
+def is_about_rejection(kind: str, payload: object) -> bool:
+    """Return whether a request of this kind, with this decoded payload, asks about an unread rejection."""
+    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == REJECTION
 
 
 def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:

@@ -25,13 +25,18 @@ class Undo(NamedTuple):
 
 
 class Undos:
-    """Reads the events of one chapter, in order. It tolerates gaps, since some views read only a part."""
+    """Reads the events of one chapter, in order. It tolerates gaps, since some views read only a part.
+
+    Attributes:
+        completed: the positions of the outermost blocks that have ended normally, and had undos.
+    """
 
     def __init__(self) -> None:
         self._owed_by_block: dict[str, list[Undo]] = {}
         self._active_rollbacks: set[str] = set()
         self._rolled_back_branches: set[str] = set()
         self._has_skipped = False
+        self.completed: dict[str, None] = {}
 
     @property
     def has_incomplete_saga(self) -> bool:
@@ -60,6 +65,7 @@ class Undos:
                 _take_newest(self._owed_by_block.get(group_of(position), []), name)
             case saga_records.STARTED:
                 self._owed_by_block[position] = []
+                self.completed.pop(position, None)  # a retry has begun it again
             case saga_records.UNDO_REGISTERED:
                 self._owed_by_block.setdefault(str(data.get("saga")), []).append(Undo(number, position, name))
             case saga_records.COMPLETED:
@@ -80,6 +86,8 @@ class Undos:
         outer = next((group for group in groups_around(block) if group in self._owed_by_block), None)
         if outer is not None:
             self._owed_by_block[outer] += undos
+        elif undos:
+            self.completed[block] = None
 
     def _begin_rollback(self, branch: str) -> None:
         block, _, number = branch.rpartition(".")

@@ -97,7 +97,7 @@ class ReplayCheck(Attempt):
     def may_have_late_patch(self) -> bool:
         return False
 
-    def stop_for_mismatch(self, difference: Difference) -> None:
+    def _stop_for(self, difference: Difference) -> None:
         self.differences.append(difference)
         self.residence.leave(None)
 

@@ -1,32 +1,48 @@
-"""The line in the log of a run that ends inside a block of `ctx.saga`."""
+"""What the log of a run says about the undos that have not run: it ended inside a saga, or was cancelled after one."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
+from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.undos import Undo, Undos
 from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.run import RunStatus
 
 _LISTED = 50
 _ADVICE = "Check what the run has done, and undo it by hand"
 
 
-def describe_skipped_undos(run: RunState, read_journal: Callable[[int], list[Event]]) -> str | None:
-    """Return which undos a run that has just ended still owed; None if it owed none."""
+def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Callable[[int], list[Event]]) -> list[str]:
+    """Return the lines for the log of a run that has just ended."""
+    may_follow_saga = run.status is RunStatus.CANCELLED and run.format >= SAGAS
+    if not (was_in_saga or may_follow_saga):
+        return []
     try:
         events = read_journal(run.key)
     except CorruptDatabaseError:  # a damaged run must still be able to end
-        return f"the run ended inside a saga, and its journal is too damaged to list the skipped undos. {_ADVICE}"
+        problem = f"the run ended inside a saga, and its journal is too damaged to list the skipped undos. {_ADVICE}"
+        return [problem] if was_in_saga else []
     undos = Undos()
     skipped: list[Undo] = []
     for event in events:
         found = undos.read_stored(event)
         if event.status is run.status:
             skipped = found
-    if not skipped:
-        return None
+    lines = [_skipped(run, skipped)] if skipped else []
+    if may_follow_saga and undos.completed:
+        lines.append(_kept(list(undos.completed)))
+    return lines
+
+
+def _skipped(run: RunState, skipped: list[Undo]) -> str:
     names = ", ".join(f"{undo.name} ({undo.position})" for undo in skipped[:_LISTED])
     if len(skipped) > _LISTED:
         names += f", and {len(skipped) - _LISTED:,} more that 'osp show {run.id}' lists"
     return f"the run ended inside a saga, so these undos were skipped or cut off: {names}. {_ADVICE}"
+
+
+def _kept(blocks: list[str]) -> str:
+    sagas = f"the saga at position {blocks[0]}" + (f" and {len(blocks) - 1:,} more" if len(blocks) > 1 else "")
+    return f"the run was cancelled after {sagas} had completed, so nothing was undone there"

@@ -552,7 +552,7 @@ class Transaction(ABC):
 
     def _stage_skipped_undos(self, ended: RunState, before: RunState | None) -> None:
         was_in_saga = before is not None and before.saga is not None
-        if was_in_saga and (text := describe_skipped_undos(ended, self.journal)):
+        for text in describe_skipped_undos(ended, was_in_saga, self.journal):
             self._staged_logs += (LogRow(ended.key, self.now, "warning", text, ended.attempt),)
 
     def _stage_queues(self, state: RunState, former_queue: str | None, *, is_new: bool) -> None:

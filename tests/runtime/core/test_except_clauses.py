@@ -49,6 +49,13 @@ class Hotel:
         return ABORTED
 
 
+class Lazy:
+    CancelledError = property(lambda self: asyncio.CancelledError)
+
+
+lazy = Lazy()
+
+
 def loser_with(clause):
     """Return a branch that books a room, and releases it in a handler with this clause."""
     source = f"""
@@ -117,7 +124,7 @@ async def test_a_clause_that_does_not_hold_it_leaves_the_branch_its_result(clien
         ("hotel.missing", "booked"),
         ("undefined", "booked"),
         ("tuple(ABORTED)", "booked"),
-        ("(Stopped, undefined.CancelledError)", "release"),
+        ("lazy.CancelledError", "release"),
     ],
 )
 @connected

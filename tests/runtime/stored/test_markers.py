@@ -13,6 +13,7 @@ MARKERS = {
     "osprotocol resolved": m.ResolvedClauses(),
     "osprotocol draws": m.CountedDraws(),
     "osprotocol unread": m.UnreadAnswer(),
+    "osprotocol rejection": m.QuestionedRejection(),
     "osprotocol first step": m.FirstStep(),
     "osprotocol declined fee": m.DeclinedPatch("fee"),
     "osprotocol old fee": m.OldCode("fee"),
@@ -24,6 +25,7 @@ MARKERS = {
     "osprotocol call 1f0c 3": m.ToolCall("1f0c", 3),
     "osprotocol discarded 3": m.DiscardedSaga(3),
     "osprotocol offered 1": m.OfferedSaga(1),
+    "osprotocol abandoned": m.AbandonedSaga(),
     "osprotocol undone": m.UndoneCall(),
     "osprotocol repeats 2.1.2": m.RepeatedCall("2.1.2"),
 }

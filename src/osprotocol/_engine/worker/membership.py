@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
+from osprotocol._engine.runs import waiting_rollbacks
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.jams import Jams
@@ -121,6 +122,7 @@ class Membership:
         self._worker.on_joined()
         reconsider(self._worker)
         wake_for_messages(self._worker)
+        self._writer.put_quietly(waiting_rollbacks.wake_after_upgrade)
         self._schedule_check()
 
     async def add_celery(self, description: dict[str, Any], is_silent: Callable[[], bool]) -> None:
@@ -356,4 +358,5 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
 
     transaction.preload(held)
     transaction.for_each(release, held)
+    waiting_rollbacks.wake_after_loss_of(transaction, key)
     return len(held)

@@ -127,7 +127,10 @@ class Sagas(Protocol):
         """Do what is due after the replay, and return whether that resumes a branch or ends the attempt."""
 
     def replay_halt(self) -> bool:
-        """If the next record is of a rollback that the code did not begin itself, start that and return True."""
+        """If halted code will not get to the next record, start its rollback or pass over it, and return True."""
+
+    def abandon_around(self, position: str) -> bool:
+        """If a position is in a block whose recorded rollback needs its code no more, halt that and return True."""
 
     async def close_leftovers(self, root: Branch) -> None: ...
 
@@ -405,7 +408,13 @@ class Attempt:
         elif self.sagas is None or not self.sagas.replay_halt():
             with suppress(Unwind):  # the store has failed
                 if is_stuck(cursor, scheduler):
-                    self.stop_if_unclaimed("it is waiting for something else")
+                    self._on_stuck()
+
+    def _on_stuck(self) -> None:
+        """Stop a run whose code does not get to the next record, unless a rollback can continue without that code."""
+        missing = self.cursor.expected
+        if self.sagas is None or missing is None or not self.sagas.abandon_around(missing.position):
+            self.stop_if_unclaimed("it is waiting for something else")
 
     def _handle_new_cancel(self) -> None:
         """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
@@ -454,7 +463,18 @@ class Attempt:
         return self.journal.read(untried_codes, self.claim, self.history, for_input)
 
     def stop_for_mismatch(self, difference: Difference) -> None:
-        """Stop the attempt because its code and its journal disagree."""
+        """Stop the attempt because its code and its journal disagree, unless that code no longer matters."""
+        if difference.may_replace or not self._abandons_caller():
+            self._stop_for(difference)
+
+    def _abandons_caller(self) -> bool:
+        branch = self.scheduler.branch_here()
+        if self.sagas is None or branch is None:
+            return False
+        is_calling = branch.wait is None and not branch.rolls_back  # and has not merely suspended last
+        return is_calling and self.sagas.abandon_around(branch.position)
+
+    def _stop_for(self, difference: Difference) -> None:
         self.gate.hold("mismatch")
         if self.cursor.declined or (difference.edit and difference.accept):
             self.residence.leave(None)

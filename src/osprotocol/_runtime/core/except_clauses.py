@@ -45,7 +45,7 @@ class Clauses(NamedTuple):
 
 def clauses_in(handler: Sequence[dis.Instruction]) -> Clauses:
     """Return the clauses of the handler that begins with these instructions."""
-    tests = []
+    tests: list[Test] = []
     while True:
         test = tuple(takewhile(_may_be_resolved, handler))
         rest = handler[len(test) :]

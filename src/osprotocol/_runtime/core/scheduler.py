@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -133,6 +134,15 @@ class Scheduler:
             then(*arguments)
 
         return end
+
+    @contextmanager
+    def outcomes_held(self) -> Iterator[None]:
+        """Deliver nothing while a branch waits in this block, as if its code were still running."""
+        self.runnable += 1
+        try:
+            yield
+        finally:
+            self.runnable -= 1
 
     def set_loading(self, is_loading: bool) -> None:
         """Begin or end the phase in which the journal is read, and the code must not advance."""

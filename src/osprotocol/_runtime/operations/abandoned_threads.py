@@ -50,6 +50,7 @@ def report_thread(attempt: Attempt, step: StepRef, try_number: int, ended: async
             run = transaction.state_if_any(key)
             if run is not None and not run.is_final:
                 transaction.apply(key, c.Note(THREAD_ENDED, value, None, position))
+                transaction.apply(key, c.WakeRollback())
 
     writer = attempt.worker.writer
     if claim.is_over:

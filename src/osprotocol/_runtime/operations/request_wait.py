@@ -74,8 +74,9 @@ class RequestWait(ABC):
         """Note that the outcome of the closed request is about to be delivered."""
 
     def _send_opening(self) -> None:
-        # The commit may bring the outcome: a message may already be stored.
-        done = self.attempt.scheduler.expect(self._on_opened, is_busy=False, for_outcome=True)
+        # The commit may bring the outcome: a message may already be stored. Nothing would wake a parked rollback for
+        # work that has ended just before it.
+        done = self.attempt.scheduler.expect(self._on_opened, is_busy=self.branch.rolls_back, for_outcome=True)
         self.attempt.out.transact(self.open, done)
 
     async def _find_existing(self) -> RequestState | None:

@@ -90,6 +90,13 @@ class ReplayCursor:
         """Note that the next outcome is delivered."""
         self.delivered += 1
 
+    def pass_over(self, position: str) -> None:
+        """Stop expecting the record at a position, which is the `expected` one."""
+        if position == self.next_position:
+            self.advance()
+        else:
+            self.claim(position)
+
     def set_awaits_hosts(self, awaits_hosts: bool) -> None:
         """Note whether such code is running."""
         self.awaits_hosts = awaits_hosts

@@ -55,6 +55,13 @@ class UnreadAnswer:
 
 
 @dataclass(frozen=True)
+class QuestionedRejection:
+    """The code has not read the rejection here, and an operator was asked. Its value has the ``requestId``."""
+
+    name: ClassVar[str] = "osprotocol rejection"
+
+
+@dataclass(frozen=True)
 class FirstStep:
     """The first step of a run with an expiry had to wait. Its value tells the next worker whether that has begun."""
 
@@ -167,6 +174,13 @@ class OfferedSaga:
 
 
 @dataclass(frozen=True)
+class AbandonedSaga:
+    """The saga here has finished its rollback without its code, which a deploy had changed. The attempt then fails."""
+
+    name: ClassVar[str] = "osprotocol abandoned"
+
+
+@dataclass(frozen=True)
 class UndoneCall:
     """A discarded saga had a call here that may not be safe to repeat. Its value has the `Facts`."""
 
@@ -207,6 +221,7 @@ Marker: TypeAlias = (
     | ResolvedClauses
     | CountedDraws
     | UnreadAnswer
+    | QuestionedRejection
     | FirstStep
     | DeclinedPatch
     | OldCode
@@ -217,6 +232,7 @@ Marker: TypeAlias = (
     | ToolCall
     | DiscardedSaga
     | OfferedSaga
+    | AbandonedSaga
     | UndoneCall
     | RepeatedCall
 )
@@ -226,7 +242,9 @@ _WITHOUT_FIELDS: tuple[Marker, ...] = (
     ResolvedClauses(),
     CountedDraws(),
     UnreadAnswer(),
+    QuestionedRejection(),
     FirstStep(),
+    AbandonedSaga(),
     UndoneCall(),
 )
 _BY_NAME = {marker.name: marker for marker in _WITHOUT_FIELDS}

@@ -35,6 +35,10 @@ SELECT {requests} FROM requests WHERE run = ? AND position = ? ORDER BY length(i
 SELECT r.key, r.workflow, r.queue, q.payload FROM requests q JOIN runs r ON r.key = q.run
 WHERE q.status = 'open' AND q.kind = 'attention' AND q.position IS NULL AND r.format <= {newest_format} ORDER BY q.key;
 
+-- name: asking_rollbacks
+SELECT r.key FROM requests q JOIN runs r ON r.key = q.run
+WHERE q.status = 'open' AND q.kind = 'attention' AND r.saga = 'undoing' AND r.format <= {newest_format} ORDER BY q.key;
+
 -- name: find_request
 SELECT id FROM requests WHERE id >= ?1 AND id < ?1 || '~' ORDER BY id LIMIT 6;
 

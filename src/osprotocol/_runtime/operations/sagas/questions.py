@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Literal, NamedTuple
 
 from osprotocol._lifecycle import commands as c
@@ -12,6 +13,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.matching import replay_outcome
 from osprotocol._runtime.operations.request_wait import RequestWait
+from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
@@ -46,8 +48,8 @@ def about_unfinished(name: str, position: str, description: str) -> Question:
     """Ask about work that may still have an effect."""
     prompt = (
         f"The rollback waits for {description}, which has not ended within the cleanup time. "
-        "Answer 'retry' to check again: the rollback continues if it has ended by then. Or answer 'skip' to continue "
-        "anyway; then what it does later is not undone, and the run cannot be retried."
+        "It continues by itself when that work ends or its worker is gone. Answer 'skip' to continue at once; then "
+        "what that work does later is not undone, and the run cannot be retried."
     )
     return Question("running", name, position, prompt)
 
@@ -59,8 +61,8 @@ class UndoRequest(RequestWait):
         super().__init__(attempt, branch, branch.next_position())
         self._question = question
 
-    async def ask(self) -> str:
-        """Return the recorded answer, or wait for one."""
+    async def ask(self, work: UnfinishedWork, is_over: Callable[[], bool]) -> str:
+        """Return the recorded answer, or wait for one. Once the problem `is_over`, the answer is ``retry``."""
         attempt = self.attempt
         recorded = attempt.history.recorded.get(self.position)
         attempt.cursor.claim(self.position)
@@ -68,7 +70,21 @@ class UndoRequest(RequestWait):
             replayed = await replay_outcome(attempt, self.branch, self.position, recorded.completed)
             return _action_in(replayed.value)
         await attempt.pass_boundary(self.branch, durable=False)
-        return str(await self.outcome(is_opened=recorded is not None))
+        with work.resolving(self._wait, lambda: self.is_waiting and is_over()):
+            action: str | None = await self.outcome(is_opened=recorded is not None)
+        return action or await self._withdraw()
+
+    async def _withdraw(self) -> str:
+        """Close the request, and record the answer that a person would have given."""
+        attempt = self.attempt
+        await attempt.pass_boundary(self.branch, durable=False)
+        attempt.claim.log("info", "the work that the rollback waited for has ended, so the rollback continues")
+        attempt.out.send(c.Withdraw(attempt.claim.epoch, self.position))
+        await attempt.journal.conclude(self.branch, self._entry("retry"))
+        return "retry"
+
+    def _entry(self, action: str) -> c.Entry:
+        return c.Entry("request.completed", self.position, "attention", value=encode({"action": action}))
 
     def open(self, transaction: Transaction) -> Any:
         claim, question = self.attempt.claim, self._question
@@ -80,8 +96,7 @@ class UndoRequest(RequestWait):
 
     def on_decided(self, request: RequestState) -> None:
         action = _action_in(request.answer)
-        entry = c.Entry("request.completed", self.position, "attention", value=encode({"action": action}))
-        self.deliver(request, action, entry)
+        self.deliver(request, action, self._entry(action))
 
 
 def _action_in(answer: str | None) -> str:

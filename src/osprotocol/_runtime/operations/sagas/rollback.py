@@ -24,6 +24,7 @@ from osprotocol._runtime.operations.sagas.undo import UndoCall
 from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork, Work
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.events import KEY
+from osprotocol._runtime.stored.markers import AbandonedSaga
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
@@ -35,17 +36,27 @@ class Rollback(BranchGroup):
 
     Args:
         on_end: called when its last record is delivered.
+        is_abandoned: although its cause is an error, no code leaves its block; see `abandoned.py`.
     """
 
     is_rollback = True
 
     def __init__(
-        self, attempt: Attempt, block: Block, cause: Cause, work: UnfinishedWork, on_end: Callable[[Block], None]
+        self,
+        attempt: Attempt,
+        block: Block,
+        cause: Cause,
+        work: UnfinishedWork,
+        on_end: Callable[[Block], None],
+        *,
+        is_abandoned: bool,
     ) -> None:
         super().__init__(block.position, 1, stops=False, is_race=False)
         self._attempt = attempt
         self._block = block
         self._cause = cause
+        self._is_abandoned = is_abandoned
+        self._is_code_halted = is_abandoned or cause in HALTING_CAUSES
         self._work = work
         self._on_end = on_end
         self._undos = block.newest_first()
@@ -95,9 +106,11 @@ class Rollback(BranchGroup):
     async def _end(self) -> None:
         position = self._branch.next_position()
         value = encode({"skipped": self._skipped, "skippedWait": self._has_skipped_wait})
+        if self._is_abandoned and position not in self._attempt.history.recorded:
+            self._attempt.journal.mark(self.position, AbandonedSaga())
         await self._conclude(c.Entry(ROLLED_BACK, position, SAGA, value=value))
         self._on_end(self._block)
-        self._may_code_continue = self._cause not in HALTING_CAUSES
+        self._may_code_continue = not self._is_code_halted
         if self._waiting_code is not None:
             self._attempt.scheduler.resolve(self._waiting_code)
 
@@ -146,9 +159,9 @@ class Rollback(BranchGroup):
         self._skipped.append(undo.name)
         self._attempt.claim.warn_once(f"the undo {undo.name} from position {undo.position} was skipped")
 
-    async def _ask(self, question: Question) -> str:
+    async def _ask(self, question: Question, is_over: Callable[[], bool] = lambda: False) -> str:
         self.limit.stop()
-        answer = await UndoRequest(self._attempt, self._branch, question).ask()
+        answer = await UndoRequest(self._attempt, self._branch, question).ask(self._work, is_over)
         if answer == "skip":
             self._work.ignore_threads(self._block)
         return answer
@@ -161,7 +174,7 @@ class Rollback(BranchGroup):
         is_new = after(self._branch.position) not in attempt.history.recorded
         if is_new:
             await attempt.pass_boundary(self._branch, durable=True)  # so that the store has all that the block began
-            if self._cause in HALTING_CAUSES:
+            if self._is_code_halted:
                 self._withdraw_waits()
             if block.inner:
                 await self._work.wait_until(self._branch, lambda: not block.inner, Wait())
@@ -186,7 +199,7 @@ class Rollback(BranchGroup):
     async def _await_end_of(self, find: Callable[[], Work | None]) -> None:
         """Wait until `find` finds no work, or a person says to continue."""
         while (question := await self._question_about(find)) is not None:
-            if await self._ask(question) == "skip":
+            if await self._ask(question, lambda: find() is None) == "skip":
                 self._has_skipped_wait = True
                 return
 

@@ -1,7 +1,7 @@
 """The `Saga` that the embedded engine gives to workflow code.
 
-Entering a block, registering an undo and ending normally do not suspend the code. So no other branch can win a race
-between a block's last step and its end.
+Entering a block and registering an undo do not suspend the code. Its end waits for a commit, but no outcome is
+delivered meanwhile. So no other branch can win a race between a block's last step and its end.
 """
 
 from __future__ import annotations
@@ -21,22 +21,25 @@ from osprotocol._runtime.call_sites import Call, called, location_of
 from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copied, unpacked
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
-from osprotocol._runtime.core.branches import BESIDE, Branch
+from osprotocol._runtime.core.branches import BESIDE, Branch, Wait
 from osprotocol._runtime.core.cleanup import frames_of_branch, is_in_cleanup
 from osprotocol._runtime.operations.matching import check_recorded
 from osprotocol._runtime.operations.sagas.block import Block, Undo
 from osprotocol._runtime.operations.sagas.mistakes import Closures, problem_with
 from osprotocol._runtime.operations.sagas.supervisor import LEFT_OPEN, supervisor_of
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details
 from osprotocol._saga import Saga
+from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import InvalidOptionError
 from osprotocol.workflow import StepDefinition, step_definition
 
 _ENDING = frozenset(("cancel", "timeout", "halt"))
 """Under these holds, a block neither begins nor completes."""
+_ROLLBACK_FRAMES = 50
+"""More than it takes to start a rollback and wait for it."""
 
 
 class EmbeddedSaga(Saga):
@@ -44,6 +47,8 @@ class EmbeddedSaga(Saga):
 
     _branch: Branch
     _was_stopped: bool
+    _has_yielded = False
+    _late_cancel: asyncio.CancelledError | None = None
 
     def __init__(self, attempt: Attempt, call: Call) -> None:
         self._attempt = attempt
@@ -61,12 +66,14 @@ class EmbeddedSaga(Saga):
     async def __aenter__(self) -> Self:
         if self._block is not None:
             raise _misuse(self._call, "was entered twice; call ctx.saga() for each block")
+        _check_stack(_ROLLBACK_FRAMES)
         branch = self._branch = self._calling_branch(self._call)
         self._was_stopped = branch.is_stopped and is_in_cleanup(frames_of_branch())
         await self._let_ending_arrive()
         position = branch.next_position()
         self._block = self._supervisor.open(position, self._claim_start(position))
         branch.enter_block(self._block.body)
+        self._attempt.scheduler.loop.call_soon(setattr, self, "_has_yielded", True)
         return self
 
     def _claim_start(self, position: str) -> int:
@@ -159,18 +166,70 @@ class EmbeddedSaga(Saga):
         except (Exception, asyncio.CancelledError) as late:
             await self._roll_back(block, late)
             raise
+        if self._late_cancel is not None:
+            raise self._late_cancel
 
     async def _complete(self, block: Block) -> None:
         attempt = self._attempt
         attempt.enter(self._call)  # raises if the block has misused the context
-        await self._let_ending_arrive()
-        position = self._branch.next_position()
-        if check_recorded(attempt, position, _Edge(COMPLETED)) is None:
-            if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("its saga ends before that"):
-                raise Unwind
-            attempt.journal.record(c.Entry(COMPLETED, position, SAGA, value="{}"))
+        while not await self._claim_end(block):
+            self._branch.return_position()
         self._supervisor.complete(block)
         self._branch.leave_block()
+
+    async def _claim_end(self, block: Block) -> bool:
+        """Replay or write the last record of the block. Return False instead if the store has a new cancel."""
+        attempt = self._attempt
+        await self._let_ending_arrive()
+        position = self._branch.next_position()
+        if check_recorded(attempt, position, _Edge(COMPLETED)) is not None:
+            return True
+        if attempt.history.has_passed(position) and attempt.stop_if_unclaimed("its saga ends before that"):
+            raise Unwind
+        entry = c.Entry(COMPLETED, position, SAGA, value="{}")
+        if self._may_miss_cancel(block):
+            return await self._record_unless_cancelled(entry)
+        attempt.journal.record(entry)
+        return True
+
+    def _may_miss_cancel(self, block: Block) -> bool:
+        """Return whether a cancel that this worker has yet to hear of would make a difference to the block."""
+        attempt = self._attempt
+        if not block.undos or attempt.claim.state.cancel == "cancelling" or "check" in attempt.gate.holds:
+            return False
+        # A block that has awaited nothing has done nothing. Waiting would let others get ahead, unlike in a replay.
+        return self._has_yielded or attempt.scheduler.runnable == 1
+
+    async def _record_unless_cancelled(self, entry: c.Entry) -> bool:
+        """Commit a record unless the store has a cancel by then, and return whether it was committed."""
+        claim, scheduler, branch = self._attempt.claim, self._attempt.scheduler, self._branch
+        verdicts: list[bool] = []
+
+        def record(transaction: Transaction) -> bool:
+            if transaction.state(claim.key).cancel == "cancelling":
+                transaction.apply(claim.key, c.Activate(claim.epoch, claim.seen))  # so that the attempt gets that state
+                return False
+            claim.record_in(transaction, entry)
+            return True
+
+        def on_committed(operation: Operation) -> None:
+            if operation.error is not None:
+                claim.lose(operation.error)
+                return
+            verdicts.append(operation.result)
+            if branch.wait is not None:
+                scheduler.resolve(branch.wait)
+
+        with scheduler.outcomes_held():
+            self._attempt.out.transact(record, on_committed)
+            while not verdicts:
+                try:
+                    await scheduler.wait_on(branch, Wait())
+                except BranchStopped:
+                    continue  # its next operation finds that out
+                except asyncio.CancelledError as cancel:  # by `asyncio.timeout` or its like
+                    self._late_cancel = cancel
+        return verdicts[0]
 
     async def _roll_back(self, block: Block, error: BaseException) -> None:
         """Run the undos. Then raise the run's cancel in place of the error, if that has arrived meanwhile."""
@@ -193,6 +252,12 @@ async def _wait_at_edge(attempt: Attempt, branch: Branch) -> None:
     branch.next_position()
     await attempt.pass_boundary(branch, durable=False)
     branch.return_position()  # not after a cancel: a replay would take the cleanup's first record for the edge
+
+
+def _check_stack(frames: int) -> None:
+    """Raise `RecursionError` unless the stack has room for that many frames, which a rollback would need."""
+    if frames:
+        _check_stack(frames - 1)
 
 
 def _misuse(call: Call, problem: str) -> InvalidOptionError:

@@ -2,7 +2,8 @@
 
 Usually the code leaves a block, and that starts its rollback. But a timeout ends an attempt wherever its code is, and
 so does the end of the time for cleanup. With an open block, these *halt* the attempt first: its code starts nothing
-more, and all blocks roll back, the inner ones first.
+more, and all blocks roll back, the inner ones first. The same happens if a deploy has changed the code of a block that
+was rolling back; see `abandoned.py`.
 """
 
 from __future__ import annotations
@@ -13,9 +14,10 @@ from contextlib import suppress
 from osprotocol._foundation.clock import Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import group_of, groups_around
-from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLING_BACK, SAGA, Cause
+from osprotocol._lifecycle.saga_records import HALTING_CAUSES, ROLLING_BACK, Cause
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.operations.sagas.abandoned import AbandonedBlocks, has_all_undos
 from osprotocol._runtime.operations.sagas.block import Block
 from osprotocol._runtime.operations.sagas.rollback import Rollback
 from osprotocol._runtime.operations.sagas.unfinished import UnfinishedWork
@@ -47,6 +49,7 @@ class Supervisor:
         self._blocks: dict[str, Block] = {}
         self._rollbacks: dict[str, Rollback] = {}
         self._work = UnfinishedWork(attempt)
+        self._abandoned = AbandonedBlocks(attempt, self._blocks)
         self._stored_phase = attempt.claim.state.saga
         self._has_seen_cancel = False
         self._cleanup_since: int | None = None
@@ -92,7 +95,9 @@ class Supervisor:
     def roll_back(self, block: Block, cause: Cause) -> Rollback:
         """Start the rollback of a block, unless a halt has."""
         if block.position not in self._rollbacks:
-            self._rollbacks[block.position] = Rollback(self._attempt, block, cause, self._work, self._close)
+            self._rollbacks[block.position] = Rollback(
+                self._attempt, block, cause, self._work, self._close, is_abandoned=block in self._abandoned
+            )
             self._store_phase()
         return self._rollbacks[block.position]
 
@@ -135,20 +140,38 @@ class Supervisor:
         attempt.stop_steps(branch for branch in branches if branch.step is not None and not branch.rolls_back)
 
     def replay_halt(self) -> bool:
-        cursor = self._attempt.cursor
-        expected = cursor.expected
-        if expected is None or expected.last.type != ROLLING_BACK:
+        attempt, expected = self._attempt, self._attempt.cursor.expected
+        if expected is None:
+            return False
+        if self._abandoned.covers(expected.position):
+            attempt.cursor.pass_over(expected.position)
+            attempt.scheduler.loop.call_soon(attempt.pump)
+            return True
+        if expected.last.type != ROLLING_BACK:
             return False
         cause = decode(expected.last.value)["cause"]
         block = self._blocks.get(group_of(expected.position))
-        if cause not in HALTING_CAUSES or block is None:
+        if cause not in HALTING_CAUSES or block is None or not has_all_undos(attempt, block):
             return False
-        if any(record.kind == SAGA and at.startswith(block.body) for at, record in cursor.unclaimed.items()):
-            return False  # the code has yet to register an undo
-        cursor.advance()
+        attempt.cursor.advance()
         self.halt(cause)
         self.roll_back(block, cause)
         return True
+
+    def abandon_around(self, position: str) -> bool:
+        if self._abandoned.covers(position):
+            return True
+        blocks = self._abandoned.find_around(position)
+        if not blocks or blocks[-1].position in self._rollbacks:
+            return False
+        self.halt("error")
+        for block in blocks:
+            self._abandon(block)
+        return True
+
+    def _abandon(self, block: Block) -> None:
+        self._abandoned.add(block)
+        self.roll_back(block, "error")
 
     def advance(self) -> bool:
         self._store_phase()
@@ -164,13 +187,22 @@ class Supervisor:
         if self._halted_by is None or attempt.scheduler.deliveries:
             return False
         if not self._blocks:
-            attempt.worker.end_halted(attempt)
+            self._end_halted()
             return True
         waiting = [block for position, block in self._blocks.items() if position not in self._rollbacks]
         for block in reversed(waiting):
             attempt.residence.activate()
-            attempt.journal.record(self.roll_back(block, self._halted_by).first_record())
+            if self._halted_by in HALTING_CAUSES:
+                attempt.journal.record(self.roll_back(block, self._halted_by).first_record())
+            else:
+                self._abandon(block)
         return bool(waiting)
+
+    def _end_halted(self) -> None:
+        if self._halted_by in HALTING_CAUSES:
+            self._attempt.worker.end_halted(self._attempt)
+        else:
+            self._attempt.worker.fail_attempt(self._attempt, self._abandoned.failure())
 
     # --------------------------------------------------------- time for cleanup
 

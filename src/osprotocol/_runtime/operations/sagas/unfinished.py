@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
 from osprotocol._foundation.clock import US_PER_S
@@ -128,9 +128,15 @@ class UnfinishedWork:
 
     async def wait_until(self, branch: Branch, condition: Callable[[], bool], wait: Wait) -> None:
         """Suspend a branch until a condition holds, or something else resolves its wait."""
+        with self.resolving(wait, condition):
+            await self._attempt.scheduler.wait_on(branch, wait)
+
+    @contextmanager
+    def resolving(self, wait: Wait, condition: Callable[[], bool]) -> Iterator[None]:
+        """During this block, resolve a wait with None as soon as a condition holds."""
         self._conditions[wait] = condition
         try:
-            await self._attempt.scheduler.wait_on(branch, wait)
+            yield
         finally:
             del self._conditions[wait]
 

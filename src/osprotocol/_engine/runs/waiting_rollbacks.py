@@ -1,0 +1,43 @@
+"""Wakes the rollbacks that have asked a person about unfinished work, when that work may have ended unnoticed.
+
+The end of a thread or a child run wakes its run anyway. The loss of a thread's worker leaves no event there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import RESOLVED_CLAUSES
+from osprotocol._runtime.replay.reader import read_journal
+from osprotocol._store.queries import scalar
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode
+
+
+def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
+    """Wake the rollbacks that may wait for a thread of a worker that is gone."""
+
+    def has_its_thread(run: int) -> bool:
+        threads = read_journal(transaction.journal(run)).abandoned_threads.values()
+        return any(decode(thread.value)["worker"] == worker for thread in threads)
+
+    _wake(transaction, has_its_thread)
+
+
+def wake_after_upgrade(transaction: Transaction) -> None:
+    """Wake the rollbacks that a worker of 0.5.0 has parked. It waited for the answer, even if the work had ended."""
+
+    def has_old_claim(run: int) -> bool:
+        return bool(decode(scalar(transaction.rows("last_claim", run), "{}")).get("format", 0) < RESOLVED_CLAUSES)
+
+    _wake(transaction, has_old_claim)
+
+
+def _wake(transaction: Transaction, is_affected: Callable[[int], bool]) -> None:
+    def wake(transaction: Transaction, run: int) -> None:
+        with transaction.isolated(f"cannot continue the rollback of the run in row {run}"):
+            if is_affected(run):
+                transaction.apply(run, c.WakeRollback())
+
+    transaction.for_each(wake, list(dict.fromkeys(transaction.keys("asking_rollbacks"))))
