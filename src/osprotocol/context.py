@@ -349,6 +349,10 @@ class Context(ABC):
         """Request an approval and wait for the decision. A waiting run needs no process.
 
         A rejection or an expiry does not raise an exception: check `approval.approved`, or call `approval.require()`.
+        If the code drops a rejection, or only tests it as in ``if approval:``, the run asks for attention before its
+        next step, child run, start or chapter. It only warns if it drops an expiry, or if the function that tests the
+        approval reads ``.approved``, ``.outcome`` or ``.require`` further down. To ignore the verdict on purpose,
+        assign the result: ``_ = await ctx.wait_for_approval(...)``.
 
         Args:
             message: the question.

@@ -51,8 +51,5 @@ async def test_a_request_that_no_client_read_takes_no_answer() -> None:
 
 
 @pytest.mark.parametrize("outcome", ["approved", "rejected", "expired"])
-def test_the_truth_of_an_approval_warns_at_the_line_that_tests_it(outcome):
-    approval = Approval(approved=outcome == "approved", outcome=outcome, timestamp=datetime.now(UTC))
-    with pytest.warns(RuntimeWarning, match=r"test approval\.approved") as warned:
-        assert bool(approval)
-    assert warned[0].filename == __file__
+def test_an_approval_is_true_and_emits_no_warning(outcome):
+    assert Approval(approved=outcome == "approved", outcome=outcome, timestamp=datetime.now(UTC))

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Protocol
 
 from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
-from osprotocol import _compat
 from osprotocol._values.attachments import Attachment, attachments_in
 from osprotocol._values.redaction import with_marks
 from osprotocol.documents import File
 from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
+from osprotocol.protocol._observers import observer_by_id
 from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.large import LargeValue
 
@@ -242,7 +243,7 @@ class Request(Wire):
 
 
 class Approval(Wire, Generic[T]):
-    """The result of an approval request.
+    """The result of an approval request. It is always true, so test `approved`, or call `require`.
 
     Attributes:
         approved: whether it was approved.
@@ -275,13 +276,18 @@ class Approval(Wire, Generic[T]):
         return tuple(dict.fromkeys(names))
 
     def __bool__(self) -> bool:
+        """Return True, even after a rejection. Test `approved` instead."""
         # It must stay true: released code such as `if approval and not approval.approved` would miss a rejection.
-        _compat.warn(
-            "an Approval is always true, even after a rejection; test approval.approved, call approval.require(), "
-            "or compare it with None",
-            RuntimeWarning,
-        )
+        if (observer := observer_by_id.get(id(self))) is not None:
+            observer.on_truth_test(sys._getframe(1))
         return True
+
+    if not TYPE_CHECKING:  # or type checkers would accept any attribute
+
+        def __getattribute__(self, name: str) -> Any:
+            if name in _OBSERVED and (observer := observer_by_id.get(id(self))) is not None:
+                observer.on_read()
+            return super().__getattribute__(name)
 
     def require(self) -> Approval[T]:
         """Return this approval if it was approved. Otherwise, raise an error that cancels the run.
@@ -292,3 +298,7 @@ class Approval(Wire, Generic[T]):
         if not self.approved:
             raise ApprovalRejectedError(self.run_id, self.outcome, self.reason)
         return self
+
+
+_OBSERVED = frozenset((*Approval.model_fields, "people", "require", "__dict__"))
+"""The public attributes of an approval, and the one through which pydantic serializes, prints and copies it."""

@@ -32,6 +32,7 @@ from osprotocol._values.identity.copies import Copier
 from osprotocol._values.json import decode
 from osprotocol._values.large import expanded
 from osprotocol.errors import InvalidValueError
+from osprotocol.protocol._observers import unobserved
 from osprotocol.workflow import StepDefinition, Workflow
 
 __all__ = [
@@ -125,6 +126,7 @@ class Caller:
             name = decode(recorded.begun.value).get("prompt", "")
         return name in self._names[besides.name]
 
+    @unobserved
     def identify(self, definition: StepDefinition, arguments: Arguments) -> Identity:
         """Return the identity of a step's call, from its function and its live arguments."""
         scope, code = self.scope, None if self.workflow.version else self.workflow.code

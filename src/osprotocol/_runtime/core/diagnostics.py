@@ -1,9 +1,9 @@
-"""`Diagnostics`: notices code that forgets an `await`, awaits something foreign, or swallows its unwinding."""
+"""`Diagnostics`: notices code that forgets an `await` or a rejection, awaits something foreign, or swallows signals."""
 
 from __future__ import annotations
 
 import warnings
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NamedTuple, NoReturn, TypeVar
 
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.foreign_awaits import await_location, name_of_awaited
@@ -20,12 +20,31 @@ Nested cleanup blocks each receive the signal once without swallowing it, so the
 """
 
 
+class UnreadRejection(NamedTuple):
+    """An approval that was not granted, and that the code has dropped or taken for true.
+
+    Attributes:
+        position: of the approval.
+        ignored_at: the position of the branch when it did that.
+        warning: says so, with the line and the fix.
+        stops: an operator decides before the next effect. Otherwise, the code may well be right.
+        is_in_cleanup: it happened after the run's cancel.
+    """
+
+    position: str
+    ignored_at: str
+    warning: str
+    stops: bool
+    is_in_cleanup: bool
+
+
 class Diagnostics:
     """What the code of an attempt has done wrong.
 
     Attributes:
         error: with which the attempt fails, whatever its code does from now on.
         unawaited: operations that the code has called and not awaited yet. Each adds and removes itself.
+        unread_rejections: by position, those that no effect has followed yet.
         ignores_unwind: the code swallows every `Unwind`.
     """
 
@@ -35,6 +54,7 @@ class Diagnostics:
         self._scheduler, self._claim = scheduler, scheduler.claim
         self.error: OSProtocolError | None = None
         self.unawaited: dict[int, Call] = {}
+        self.unread_rejections: dict[str, UnreadRejection] = {}
         self.ignores_unwind, self._swallowed = False, 0
 
     def record(self, error: E) -> E:
@@ -48,6 +68,14 @@ class Diagnostics:
         if error is None and self.error is None and self.unawaited:
             self.error = not_awaited(self.unawaited.popitem()[1])
         return self.error or error
+
+    def note_rejection(self, rejection: UnreadRejection) -> None:
+        """Note a rejection that the code has not read."""
+        self.unread_rejections[rejection.position] = rejection
+
+    def forget_rejection(self, position: str) -> None:
+        """Note that the code has read the rejection at a position after all, or has got past its next effect."""
+        self.unread_rejections.pop(position, None)
 
     def on_never_awaited(self, operation: int) -> None:
         """Record a misuse for an operation that was garbage-collected without having started."""

@@ -22,10 +22,12 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.value_formats import format_of
+from osprotocol._runtime.call_sites import Call
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.requests import RequestCall, ask
+from osprotocol._runtime.operations.unread_rejections import observe
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store import decisions
@@ -175,20 +177,26 @@ class _ApprovalCall(RequestCall):
 
 
 async def ask_approval(
-    attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
+    attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any, *, site: Call
 ) -> Approval:
-    """Ask for an approval at the next position of a branch."""
+    """Ask for an approval at the next position of a branch. The code has called for it at `site`."""
     if not attempt.claim.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
     call = _ApprovalCall(attempt, branch, message, config, payload, edit)
-    outcome = await ask(branch, call)
-    if call.is_from_first_release and edit is None:
+    approval = _approval_in(await ask(branch, call), call)
+    if not approval.approved:
+        observe(attempt, call.position, site, approval)
+    return approval
+
+
+def _approval_in(outcome: str, call: _ApprovalCall) -> Approval:
+    if call.is_from_first_release and call.editable is None:
         from osprotocol._runtime.compat import first_release_approval
 
         return first_release_approval.approval_of(outcome)
     approval = Approval.model_validate_json(outcome)
-    if edit is None or not approval.approved:
+    if call.editable is None or not approval.approved:
         return approval
-    value = load(attempt, call.position, f"value of approval {message!r}", call.value, outcome)
+    value = load(call.attempt, call.position, f"value of approval {call.text[0]!r}", call.value, outcome)
     return approval.model_copy(update={"value": value})

@@ -10,6 +10,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded
+from osprotocol._runtime.operations.unread_rejections import pass_rejections
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._store.transaction import Transaction
@@ -33,6 +34,7 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     attempt.out.require_format_of(data)
     position = branch.next_position()
     is_new = check_recorded(attempt, position, OperationCall("value", _NAME)) is None
+    await pass_rejections(attempt, branch, "its next chapter", is_new=is_new)  # which would not know of them
     if is_new and losses:  # only for a new call: an earlier release may have accepted a recorded one
         report_losses(attempt, attempt.claim.workflow.parameters.what, list(losses), is_input=True)
     if not branch.is_stopped:

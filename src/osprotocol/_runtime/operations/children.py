@@ -33,6 +33,7 @@ from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome, take_reusable
 from osprotocol._runtime.operations.run_call import RunCall, has_input
+from osprotocol._runtime.operations.unread_rejections import pass_rejections
 from osprotocol._runtime.replay.records import Previous, Recorded, is_decided
 from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
@@ -168,6 +169,7 @@ async def run_child(
     _check_options(workflow)
     child = _ChildCall(attempt, branch, workflow, data)
     recorded = check_recorded(attempt, child.position, child)
+    await pass_rejections(attempt, branch, child.description, is_new=recorded is None)
 
     # Replay it: the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:

@@ -6,6 +6,7 @@ import asyncio
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence, ValuesView
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import islice
 from typing import Any
 from uuid import UUID
@@ -51,6 +52,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, has_large_value
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, InvalidValueError, WrongTaskError
+from osprotocol.protocol._observers import note_reads, unobserved
 from osprotocol.protocol._options import duration_ms, given_span
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -300,7 +302,8 @@ class EmbeddedContext(Context):
             timeout=timeout and _time_left(timeout, "wait_for_approval"),
         )
         self._note_wait()
-        return ContextOperation(self._attempt, "ctx.wait_for_approval", ask_approval, message, config, payload, edit)
+        ask = partial(ask_approval, site=called("ctx.wait_for_approval"))  # an argument would count in digests
+        return ContextOperation(self._attempt, "ctx.wait_for_approval", ask, message, config, payload, edit)
 
     def wait_for_message(
         self, name: str, type: Any = Any, *, key: str | None = None, timeout: float | timedelta | None = None
@@ -371,9 +374,13 @@ class EmbeddedContext(Context):
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
             message = _compat.pop_first("ctx.log", "message", fields)
-        attempt = self._attempt
-        if attempt.journal.is_new(attempt.enter(called("ctx.log"))):
-            attempt.claim.log("info", str(message), None, fields)
+        note_reads(message, *fields.values())  # also in a replay, which writes nothing
+        if self._attempt.journal.is_new(self._attempt.enter(called("ctx.log"))):
+            self._write_log(message, fields)
+
+    @unobserved
+    def _write_log(self, message: object, fields: dict[str, Any]) -> None:
+        self._attempt.claim.log("info", str(message), None, fields)
 
     # --------------------------------------------------- time and randomness
 

@@ -19,6 +19,7 @@ from osprotocol._values.inspection.streams import bookmark, is_single_use, sourc
 from osprotocol._values.state.snapshots import Difference as Change
 from osprotocol._values.state.snapshots import Extent, Snapshot
 from osprotocol.errors import InvalidValueError
+from osprotocol.protocol._observers import unobserved
 
 _WATCHED_PARTS = 500
 _ADVICE = "pass a list or bytes instead, or open it in the step"
@@ -100,6 +101,7 @@ class Bookmarks:
 class Originals:
     """The data and the objects of its run that a step receives without a copy, as they are before it executes."""
 
+    @unobserved
     def __init__(self, identity: Identity) -> None:
         self._scope, self._watched = identity.scope, identity.surroundings.watched
         self._objects = [] if identity.surroundings.is_cut else identity.surroundings.objects
@@ -129,6 +131,7 @@ class Originals:
             return "none"
         return "all" if scope.holds_only_data(instance, known, skips) else "public"
 
+    @unobserved
     def warn_of_changes(self, attempt: Attempt, branch: Branch, name: str) -> None:
         """Warn if the step has changed one, unless other code of the workflow may have done that meanwhile."""
         if branch.has_code_beside or ((hosted := hosting.get()) is not None and hosted.numbering.root.born):

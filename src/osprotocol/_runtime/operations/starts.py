@@ -17,6 +17,7 @@ from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, replay_outcome, take_reusable
 from osprotocol._runtime.operations.run_call import RunCall, has_input
+from osprotocol._runtime.operations.unread_rejections import pass_rejections
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode, digest, encode
@@ -82,6 +83,7 @@ async def start_run(
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)
+    await pass_rejections(attempt, branch, f"the start of {workflow.name}", is_new=recorded is None)
     if recorded is not None and recorded.completed is not None:
         return call.result_of(await replay_outcome(attempt, branch, call.position, recorded.completed))
     recorded = recorded or await take_reusable(attempt, branch, call.position, call)

@@ -29,6 +29,7 @@ from osprotocol._runtime.operations.step_start import begins_at_once, start_entr
 from osprotocol._runtime.operations.step_try import Ending, Try
 from osprotocol._runtime.operations.task_call import PlainTaskCall
 from osprotocol._runtime.operations.transactional import add_receipt
+from osprotocol._runtime.operations.unread_rejections import pass_rejections
 from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay.records import CUT_OFF, Recorded
 from osprotocol._runtime.signals import Unwind
@@ -48,6 +49,8 @@ async def execute_step(
     """Return the result of a step, or raise its failure: replay it, reuse it, or execute it."""
     call = _describe(attempt, branch, fn, args, kwargs)
     recorded = _claim_record(call)
+    if attempt.diagnostics.unread_rejections:
+        await pass_rejections(attempt, branch, call.description, is_new=recorded is None)
 
     # Replay it: the journal has its outcome at this position.
     if recorded is not None and recorded.completed is not None:

@@ -53,6 +53,7 @@ class History:
         undone: executed steps without an outcome that counts; the same call executes that step again.
         displaced: by position, the first step that was called there, if another operation may be there now.
         late: by position, outcomes that arrived when they were no longer awaited; a retry may reuse them.
+        finished_cleanups: for a new run, the calls that may have undone work that it keeps.
         earlier_patches: the names of the patches that they took.
 
     What the code has stored beside its operations:
@@ -66,6 +67,7 @@ class History:
         input, chapter: the JSON with which the chapter began, and its number, from 1.
         answered: by position, the event that decided the newest request there, or recorded the end of the child run.
         discarded_results: the steps that returned after they had seen their stop signal.
+        answered_holds: the ids of the answered attention requests that were about the whole run.
         held_children: the events which say that the cleanup of a child run needs attention.
         abandoned_threads: by its id, the event of each thread that undos may have to wait for.
         mismatched_codes: the code versions that mismatched at the run's current point.
@@ -78,10 +80,12 @@ class History:
     crashes: tuple[Crash, ...] = ()
     carried: tuple[Recorded, ...] = ()
     discarded_results: tuple[Recorded, ...] = ()
+    finished_cleanups: tuple[Recorded, ...] = ()
     retry_event = 0
     earlier_patches: Set[str] = frozenset()
     input: str | None = None
     chapter = 1
+    answered_holds: frozenset[str] = frozenset()
     held_children: tuple[Event, ...] = ()
     abandoned_threads: Mapping[str, Event] = MappingProxyType({})
     mismatched_codes: frozenset[str] = frozenset()
@@ -166,6 +170,8 @@ class History:
             self.held_children += (event,)
         elif position is not None:
             self.answered[position] = event
+        elif event.name == "attention" and (closed := decode(event.value))["outcome"] == "answered":
+            self.answered_holds |= {closed["requestId"]}
         return position
 
     def note_thread(self, event: Event) -> None:
@@ -206,6 +212,10 @@ class History:
         """Forget the failure that a late result has replaced, so that no later call gets its idempotency key."""
         if (failed := self.undone.twin_of(reused)) is not None:
             self.undone.remove(failed)
+
+    def note_cleanups(self, cleanups: Iterable[Recorded]) -> None:
+        """Set `finished_cleanups`."""
+        self.finished_cleanups = tuple(cleanups)
 
     # -------------------------------------------------------- what is used once
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
@@ -86,8 +86,8 @@ class Answers:
         for one in self._answers:
             if one.prompt is not None and one.prompt.lower() in prompt and not (one.is_reusable and is_answered):
                 return one
-        if is_about_undo(request.kind, request.payload):
-            return None  # a "skip" that was meant for the next input must not give up an undo
+        if is_about_undo(request.kind, request.payload) or is_about_rejection(request.kind, request.payload):
+            return None  # an answer that was meant for the next input must not give up an undo, or override a rejection
         return next((one for one in self._answers if one.prompt is None), None)
 
 

@@ -13,7 +13,7 @@ from osprotocol._foundation.platform import system
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._http.updates import load
 from osprotocol._lifecycle import calls
-from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
@@ -232,6 +232,8 @@ class Follower:
             by = " --by NAME" if request.approvers else ""
             other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
             return self._command(f"approve {request.id}{by}") + f"  (True; for False: reject {request.id}{by}{other})"
+        if is_about_rejection(request.kind, request.payload):
+            return self._command(f"cancel {request.run_id}") + f"  (to continue anyway: respond {request.id} retry)"
         if is_about_undo(request.kind, request.payload):
             return self._command(f"respond {request.id} retry") + f"  (or skip; first see: show {request.id})"
         return self._command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")

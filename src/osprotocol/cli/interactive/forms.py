@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary
@@ -163,6 +163,8 @@ def warn_of_refusal(answered: Request) -> None:
 def _other_answer(request: Request) -> str:
     if is_about_undo(request.kind, request.payload):
         return "skip"
+    if is_about_rejection(request.kind, request.payload):
+        return "press Ctrl-C and cancel the run"
     can_accept = isinstance(request.payload, dict) and "accept" in request.payload
     return "accept" if can_accept else '{"action": "skip", "value": ...} to skip an interrupted step'
 

@@ -10,7 +10,7 @@ from typing import Any
 from markupsafe import Markup
 
 from osprotocol._lifecycle.eligibility import max_approvals_of
-from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text.refusals import is_refusal
@@ -104,6 +104,11 @@ class Question:
     def refusal(self) -> str:
         """See `refusal_in`."""
         return refusal_in(self.request, self.form.entries) if self.form and self.is_typed else ""
+
+    @property
+    def overrides_rejection(self) -> bool:
+        """Whether the answer ``retry`` lets a run continue although an approval was rejected."""
+        return is_about_rejection(self.request.kind, self.request.payload)
 
     @property
     def skip_label(self) -> str:

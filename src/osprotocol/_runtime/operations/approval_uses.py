@@ -1,0 +1,92 @@
+"""Tells from the bytecode of a function what it does with the result of `ctx.wait_for_approval`.
+
+These are heuristics. A dropped result that is missed stops nothing, and a verdict that is wrongly thought to be read
+later causes a warning instead of a question.
+"""
+
+from __future__ import annotations
+
+import dis
+from collections.abc import Sequence
+from enum import Enum, auto
+from types import CodeType, FrameType
+
+from osprotocol._definition.lambdas import codes_in
+from osprotocol._runtime.call_sites import Call
+from osprotocol._runtime.core.bytecode import instructions_from, instructions_of, line_of, reachable_after
+
+_VERDICTS = frozenset(("approved", "outcome", "require"))
+_TESTS = ("TO_BOOL", "UNARY_NOT", "POP_JUMP")
+_INLINE_CODE = ("<listcomp>", "<setcomp>", "<dictcomp>", "<genexpr>", "<lambda>")
+
+
+class Use(Enum):
+    """What becomes of the result of an operation."""
+
+    DROPPED = auto()
+    """The `await` is a statement of its own."""
+    ONLY_TESTED = auto()
+    """It goes to an `if` or a `not`, directly or through a local variable that has no other use."""
+    KEPT = auto()
+
+
+def use_of_result(call: Call) -> Use:
+    """Return what the calling function does with the result of a call. One that it awaits later counts as kept."""
+    _, code, offset = call
+    following = instructions_from(code, offset + 1)
+    if following[0].opname != "GET_AWAITABLE":
+        return Use.KEPT
+    send = next(instruction for instruction in following if instruction.opname == "SEND")
+    consumer = _consumer_at(code, send.argval)
+    if consumer.opname == "POP_TOP":
+        return Use.DROPPED
+    if consumer.opname.startswith(_TESTS):
+        return Use.ONLY_TESTED
+    is_stored_locally = consumer.opname in ("STORE_FAST", "STORE_FAST_LOAD_FAST")
+    return Use.ONLY_TESTED if is_stored_locally and _is_only_tested(code, consumer) else Use.KEPT
+
+
+def _consumer_at(code: CodeType, offset: int) -> dis.Instruction:
+    """Return the instruction that takes the result of the `await` which ends at an offset."""
+    consumer = next(instruction for instruction in instructions_from(code, offset) if instruction.opname != "END_SEND")
+    return _consumer_at(code, consumer.argval) if consumer.opname == "JUMP_FORWARD" else consumer
+
+
+def _is_only_tested(code: CodeType, store: dis.Instruction) -> bool:
+    """Return whether a value is only tested, until its variable gets another."""
+    variable = _variables_of(store)[0]
+    others = {
+        instruction.offset
+        for instruction in instructions_of(code)
+        if not (instruction.opname == "STORE_FAST" and instruction.argval == variable)
+    }
+    for instruction in (store, *reachable_after(code, store.offset, others)):
+        loaded = _variables_of(instruction) if "LOAD_FAST" in instruction.opname else ()
+        if instruction.opname.startswith("STORE_FAST"):
+            loaded = loaded[1:]
+        if variable in loaded[:-1]:
+            return False
+        if variable in loaded and not instructions_from(code, instruction.offset + 1)[0].opname.startswith(_TESTS):
+            return False
+    return True
+
+
+def _variables_of(instruction: dis.Instruction) -> Sequence[str]:
+    """Since Python 3.13, one instruction can name two variables."""
+    return instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
+
+
+def reads_verdict_below(frame: FrameType) -> bool:
+    """Return whether a frame's function has ``.approved``, ``.outcome`` or ``.require`` from its current line on."""
+    while frame.f_code.co_name in _INLINE_CODE and frame.f_back is not None:
+        frame = frame.f_back
+    instructions = (instruction for code in codes_in(frame.f_code) for instruction in instructions_of(code))
+    return any((line_of(read) or 0) >= frame.f_lineno for read in filter(_names_verdict, instructions))
+
+
+def _names_verdict(instruction: dis.Instruction) -> bool:
+    if instruction.opname in ("LOAD_ATTR", "LOAD_METHOD"):
+        return instruction.argval in _VERDICTS
+    # The attributes of a pattern, as in `case Approval(approved=True)`.
+    is_tuple = instruction.opname == "LOAD_CONST" and isinstance(instruction.argval, tuple)
+    return is_tuple and not _VERDICTS.isdisjoint(instruction.argval)
