@@ -50,6 +50,17 @@ def is_unlocked(world: World) -> bool:
     return not world.still_has("locked", undo="released")
 
 
+def ships_under_the_lock(world: World) -> bool:
+    """The order is shipped, never without the lock, and the lock is free in the end."""
+    is_locked, was_locked = False, []
+    for effect in world.effects:
+        if effect.startswith(("locked", "released")):
+            is_locked = effect.startswith("locked")
+        elif effect == "ship(7)":
+            was_locked.append(is_locked)
+    return bool(was_locked) and all(was_locked) and not is_locked
+
+
 def is_booked_once(world: World) -> bool:
     with world.page.engine.connect() as connection:
         return bool(connection.exec_driver_sql("SELECT amount FROM entries").all() == [(120,)])
@@ -108,7 +119,8 @@ RECIPES = (
     Recipe("concepts: Run steps in parallel", "express", (7,), _CHECKED_OUT),
     Recipe("concepts: Wait for the first of several operations", "ship_unless_withdrawn", (7,), once("ship(7)")),
     Recipe("concepts: Child workflows", "renew_subscription", (7,), _CHECKED_OUT),
-    Recipe("concepts: Release a lock", "ship_locked", (7,), is_unlocked, has_cleanup=True),
+    Recipe("concepts: Release a lock", "ship_locked", (7,), ships_under_the_lock),
+    Recipe("concepts: Release a lock", "ship_locked", (8,), is_unlocked, has_cleanup=True),
     Recipe("concepts: Release a lock", "ship_locked", (13,), is_unlocked, has_cleanup=True),
     Recipe("concepts: Code that creates asyncio tasks", "ship_batch", ([7, 8],), _BOTH_SHIPPED),
     Recipe("flask: Start a run from a view", "refund", ("A7", 5), once("pay_back(A7, 5)")),

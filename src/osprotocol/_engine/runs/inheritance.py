@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from osprotocol._engine.runs import chapters, cleanups
+from osprotocol._engine.runs import chapters
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.operations.discarded_results import is_retry, warnings_for_retry
+from osprotocol._runtime.replay.finished_cleanups import warning_about
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.interruptions import entries_for
 from osprotocol._runtime.replay.records import Recorded
@@ -72,7 +73,7 @@ def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: 
     if kept.discarded_results and is_retry(transaction.state(key)):
         warnings += warnings_for_retry(kept)
     if kept.finished_cleanups:
-        warnings.append(cleanups.warning_for_retry(kept.finished_cleanups))
+        warnings.append(warning_about(kept.finished_cleanups))
     if cleanup_problem(source) is not None:
         warnings.append(f"the unfinished cleanup of run {source.id} may have undone steps that this run keeps")
     for text in dict.fromkeys(warnings):

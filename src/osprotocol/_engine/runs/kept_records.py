@@ -11,6 +11,7 @@ from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.compat.old_journals import without_cancelled_children
+from osprotocol._runtime.replay.finished_cleanups import finished_cleanups
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
@@ -46,6 +47,7 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
         raise InvalidTransitionError(state.id, "retry", state.status.value, f"its cleanup steps have run; {_USE_FORK}")
     for note in rollbacks.calls_to_confirm(transaction, history, plan, is_automatic=False):
         history.note_patch(note.position or "", note.name or "", note.value)
+    history.note_cleanups(finished_cleanups(history, plan))
     history.set_aside(plan.forgotten, plan.offered)
     history.put_in_doubt(plan.cut_off)
     history.set_aside_unfinished()

@@ -63,8 +63,8 @@ class StepRecords:
 
     def _set_aside(self, event: Event) -> None:
         forgotten, offered = set_aside_by(event)
-        if event.type == "run.retrying":  # the next round of a saga has other positions, so the undone one can stay
-            forgotten = [key for key in forgotten if not self._undos.is_rolled_back(key)]
+        # The next round of a saga has other positions, so the undone one can stay.
+        forgotten = [key for key in forgotten if not self._undos.is_rolled_back(key)]
         gone = {key: self.records.pop(key, None) for key in (*forgotten, *(offered or ()))}
         self._reusable |= {key: record for key, record in gone.items() if record is not None}
 

@@ -8,11 +8,13 @@ from functools import partial
 from typing import Any
 
 from osprotocol._engine.runs import chapters, cleanups
-from osprotocol._engine.runs.failed_attempts import record_failure
+from osprotocol._engine.runs.failed_attempts import plan_again, record_failure
 from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.logs import RunLogs
+from osprotocol._engine.worker.replayed_failures import replayed_failures
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._foundation import limits
+from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cut_off_problem
 from osprotocol._lifecycle.formats import SAGAS
@@ -26,6 +28,7 @@ from osprotocol._runtime.failures import error_info, is_terminal, summary_of, te
 from osprotocol._runtime.operations.abandoned_threads import report_running_steps
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
@@ -67,7 +70,6 @@ class Completer:
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
         """End an attempt whose code raised."""
-        command: c.Command
         if isinstance(error, Unwind):
             return  # the store failed, or the run is no longer ours
         if attempt.cancellation.is_delivered:
@@ -82,18 +84,43 @@ class Completer:
             self._end_chapter(attempt, error)
             return
         if isinstance(error, ApprovalRejectedError):
-            command = c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
-        elif attempt.history.crashes and attempt.stop_before_failure():
-            return
-        elif isinstance(error, Exception):
-            command = await self._failure(attempt, error)
-        else:
-            raised = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
-            raised.__cause__ = error
-            command = await self._failure(attempt, raised)
-        if isinstance(command, c.Fail):
-            self.errors[attempt.claim.key] = error
-        self._finish(attempt, command, causes_of(error))
+            self._finish(
+                attempt, c.EndCancelled(attempt.claim.epoch, error.reason or f"approval {error.outcome}", None)
+            )
+        elif not (attempt.history.crashes and attempt.stop_before_failure()):
+            await self._fail(attempt, error)
+
+    async def _fail(self, attempt: Attempt, error: BaseException) -> None:
+        """Fail or retry an attempt. A retry that has only replayed its failure first tries that work itself."""
+        failure, causes = _as_exception(error), causes_of(error)
+        is_retryable = None
+        if replayed := replayed_failures(attempt, causes):
+            is_retryable = await self._is_retryable(attempt, failure)
+            if is_retryable and await self._plan_again(attempt, failure, replayed):
+                return
+            if not is_retryable:
+                text = f"this retry has only replayed the failure of {replayed[0].description}, which is not retryable"
+                attempt.claim.warn_once(f"{text}; another retry by hand executes that work")
+        command = await self._failure(attempt, failure, is_retryable)
+        self.errors[attempt.claim.key] = error
+        self._finish(attempt, command, causes)
+
+    async def _plan_again(self, attempt: Attempt, error: Exception, replayed: Sequence[Recorded]) -> bool:
+        """Release the run for another pass, which repeats the failed work. Return False if that is not possible."""
+        claim, committed = attempt.claim, self._host.loop.create_future()
+        failed_at = max(record.last.at for record in replayed)
+        not_before = failed_at + (_requested_delay_ms(attempt, error) or 0) * US_PER_MS
+        self._host.running.parts.store_endings()
+        self._logs.flush()
+        plan = partial(plan_again, claim.key, claim.epoch, causes_of(error), not_before)
+        if claim.state.length > SHORT_JOURNAL_EVENTS:
+            self._host.writer.expect_large()
+        attempt.out.transact(plan, committed.set_result)
+        operation: Operation = await asyncio.shield(committed)
+        if operation.error is not None:
+            claim.release()  # as in `_finish`, the run executes again
+            return True
+        return bool(operation.result)
 
     def _end_cancelled(self, attempt: Attempt, error: BaseException | None = None) -> None:
         """End a run that is cancelling, whose code has returned or raised."""
@@ -165,6 +192,8 @@ class Completer:
 
         if self._host.running.parts.ended:
             self._host.running.parts.store_endings()
+        for rejection in attempt.diagnostics.unread_rejections.values():
+            attempt.claim.warn_once(rejection.warning)
         self._logs.flush()  # first, so that a reader who sees the end can read the whole log
         if isinstance(command, c.Fail):
             if attempt.claim.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
@@ -179,25 +208,41 @@ class Completer:
         text, trace = f"{what} failed: {summary_of(error)}", traceback_of(error, whole=False)
         self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
-    async def _failure(self, attempt: Attempt, error: Exception) -> c.Fail:
-        """Log an error, call the retry callbacks, and return the command that fails or retries the attempt."""
-        policy = parse_policy(attempt.claim.state.policy)
-        again = policy.retry_attempts >= attempt.claim.state.attempt and not is_terminal(error)
+    async def _is_retryable(self, attempt: Attempt, error: Exception) -> bool:
+        """Return whether an error is worth another try, however many are left. This calls ``should_retry``."""
+        if is_terminal(error):
+            return False
+        if _is_own_request(attempt, error):
+            return True
+        should_retry = self._callbacks.function_of(attempt, "retry", "should_retry")
+        if should_retry is None:
+            return True
+        claim = attempt.claim
+        return bool(await self._callbacks.call_back(claim.key, "should_retry", should_retry, error, run=claim.state))
+
+    async def _failure(self, attempt: Attempt, error: Exception, is_retryable: bool | None = None) -> c.Fail:
+        """Log an error, call the retry callbacks, and return the command that fails or retries the attempt.
+
+        `is_retryable` is the answer of `_is_retryable`, if that was asked already.
+        """
+        claim = attempt.claim
+        has_tries = parse_policy(claim.state.policy).retry_attempts >= claim.state.attempt
         if isinstance(error, RetryLater):
-            error._is_last = attempt.claim.state.attempt > policy.retry_attempts
-        self._log_error(attempt, f"attempt {attempt.claim.state.attempt}", error)
-        after_ms = _requested_delay_ms(attempt, error)
-        # A task is its step. A workflow's own rules still apply to what one of its steps asks for.
-        is_own_request = after_ms is not None and (isinstance(error, RetryLater) or attempt.claim.workflow._is_task)
-        call_back = partial(self._callbacks.call_back, attempt.claim.key, run=attempt.claim.state)
-        is_undecided = again and not is_own_request
-        if is_undecided and (should_retry := self._callbacks.function_of(attempt, "retry", "should_retry")) is not None:
-            again = bool(await call_back("should_retry", should_retry, error))
+            error._is_last = not has_tries
+        self._log_error(attempt, f"attempt {claim.state.attempt}", error)
+        if has_tries and is_retryable is None:
+            is_retryable = await self._is_retryable(attempt, error)
+        again = has_tries and bool(is_retryable)
         if again and (on_retry := self._callbacks.function_of(attempt, "retry", "on_retry")) is not None:
-            await call_back("on_retry", on_retry, error, attempt.claim.state.attempt)
+            await self._callbacks.call_back(
+                claim.key, "on_retry", on_retry, error, claim.state.attempt, run=claim.state
+            )
+        after_ms = _requested_delay_ms(attempt, error)
         info = encode(_info_of(error, after_ms))
-        command = c.Fail(attempt.claim.epoch, info, again, self._host.ids.fraction(), traceback=traceback_of(error))
-        return command._replace(after_ms=after_ms) if is_own_request else command._replace(least_ms=after_ms or 0)
+        command = c.Fail(claim.epoch, info, again, self._host.ids.fraction(), traceback=traceback_of(error))
+        if _is_own_request(attempt, error):
+            return command._replace(after_ms=after_ms)
+        return command._replace(least_ms=after_ms or 0)
 
     async def judge_cancel(self, attempt: Attempt) -> None:
         """Call ``before_cancel``. Only False vetoes the cancel; an exception or five seconds of silence does not."""
@@ -293,6 +338,22 @@ def _rolls_back_first(attempt: Attempt) -> bool:
     supervisor_of(attempt).halt("timeout")
     attempt.pump()
     return True
+
+
+def _as_exception(error: BaseException) -> Exception:
+    """Return the error with which an attempt fails, also if its code raised something like `SystemExit`."""
+    if isinstance(error, Exception):
+        return error
+    raised = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
+    raised.__cause__ = error
+    return raised
+
+
+def _is_own_request(attempt: Attempt, error: Exception) -> bool:
+    """Return whether the run itself has raised `RetryLater`, which then overrides its rules for a retry."""
+    # A task is its step. A workflow's own rules still apply to what one of its steps asks for.
+    is_own = isinstance(error, RetryLater) or attempt.claim.workflow._is_task
+    return is_own and _requested_delay_ms(attempt, error) is not None
 
 
 def _requested_delay_ms(attempt: Attempt, error: Exception) -> int | None:

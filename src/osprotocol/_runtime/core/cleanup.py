@@ -120,6 +120,13 @@ def is_before_finally(frames: Iterable[FrameType], *, by_spelling: bool) -> bool
     )
 
 
+def is_before_handler(frames: Iterable[FrameType]) -> bool:
+    """Return whether code awaits in a `try` statement that has a handler with an await."""
+    return any(
+        frame.f_lineno in handler.guarded for frame in frames for handler in handlers_in(frame.f_code) if handler.awaits
+    )
+
+
 def is_in_handler(frames: Iterable[FrameType]) -> bool:
     """Return whether code awaits while it handles an exception."""
     return any(frame.f_lineno in handler.awaits for frame in frames for handler in handlers_in(frame.f_code))

@@ -27,6 +27,10 @@ T = TypeVar("T")
 D = TypeVar("D")
 
 
+class ReusedRecords(dict[str, Recorded]):
+    """The records whose outcomes this pass has reused, by their new positions."""
+
+
 def check_recorded(attempt: Attempt, position: str, call: OperationCall) -> Recorded | None:
     """Return the record at a position if it matches the call; None if the call is new there.
 
@@ -136,8 +140,7 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         attempt.caller.draws.note_reuse(position, reused)
     if reused.completed is None:
         return
-    attempt.history.note_reuse(reused)
-    _warn_of_reuse(attempt, branch, reused)
+    _note_reuse(attempt, position, reused)
     if has_large_value(reused.completed.value):
         reused.set_value(await fetched(attempt, branch, reused.completed.value))
     # No start time, so that a reader of the journal knows that nothing was executed here.
@@ -150,9 +153,8 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     await attempt.journal.conclude(branch, entry)
 
 
-def _warn_of_reuse(attempt: Attempt, branch: Branch, reused: Recorded) -> None:
+def _note_reuse(attempt: Attempt, position: str, reused: Recorded) -> None:
+    attempt.history.note_reuse(reused)
+    attempt.local(ReusedRecords)[position] = reused
     if reused.is_unverified:
         attempt.claim.warn_once(reused.reuse_warning)
-    if attempt.history.markers.is_cleanup(reused.position) and not branch.is_cleaning_up:
-        text = f"{reused.description} already ran when an earlier attempt stopped its branch, and is not repeated"
-        attempt.claim.warn_once(f"{text}; if it undid something, this retry has continued without that")

@@ -8,6 +8,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.cleanup import application_frames, is_before_handler
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.operations.discarded_results import warn_before_repeating
 from osprotocol._runtime.operations.doubts import Request, find_doubt, request_after_rollback
@@ -17,6 +18,7 @@ from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_retries import finish_retry_delay
 from osprotocol._runtime.operations.step_start import start_entry
 from osprotocol._runtime.operations.transactional import has_receipt_key
+from osprotocol._runtime.replay.finished_cleanups import cleanups_in_host, warning_about
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import POSTPONED
 from osprotocol.protocol.events import STEPS_RUNNING
@@ -80,9 +82,18 @@ async def _find_elsewhere(call: StepCall) -> Recorded | Match | None:
             return found.recorded
     if not _may_have_moved(attempt):
         return None  # other branches have taken all records meanwhile
-    if matcher.find_undone(call) is not None:
+    if (failed := matcher.find_undone(call)) is not None:
+        _warn_of_hosted_cleanup(call, failed.recorded)
         return None  # it has failed before, and the retry is meant to execute it
     return await find_doubt(attempt, call.branch, call)
+
+
+def _warn_of_hosted_cleanup(call: StepCall, failed: Recorded) -> None:
+    """Warn if a task of hosted code repeats a failed step whose handler may have finished in the earlier attempt."""
+    task = call.branch.calling_task
+    is_guarded = task is not None and is_before_handler(application_frames(task))
+    if is_guarded and (cleanups := cleanups_in_host(call.attempt.history, failed)):
+        call.attempt.claim.warn_once(warning_about(cleanups))
 
 
 async def _resume(call: StepCall, unfinished: Recorded) -> Event | c.Entry | None:

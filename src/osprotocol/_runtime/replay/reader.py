@@ -73,6 +73,7 @@ class JournalReader:
         self._code: str | None = None
         self._edition: str | None = None
         self._format = FIRST_FORMAT
+        self._attempt = 0
         # The records were copied from another run, so none of them executed a step again.
         self._is_inherited = False
 
@@ -106,6 +107,7 @@ class JournalReader:
         if self._edition in self._edition_by_former:
             self._code = self._respelled(self._code)
             self._edition = self._respelled(self._edition)
+        self._attempt = claim.get("attempt", 1)
         self._format = claim.get("format", FIRST_FORMAT)
         if self._format == FIRST_FORMAT:
             self._history.has_old_claim = True
@@ -196,6 +198,7 @@ class JournalReader:
             known = called
         else:
             known.take_details_of(called)
+        known.attempt = self._attempt
         if reused is not None:
             known.note_reuse_of(reused)
             history.note_reuse(reused)

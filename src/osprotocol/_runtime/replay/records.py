@@ -60,14 +60,15 @@ class Recorded:
         key: the idempotency key of a step, if it is not derived from its position.
         accepted: the other names and digests for which a person has accepted it.
         format: the newest that the worker knew which wrote its last record; the first if it was inherited.
+        attempt: the number of the attempt in which its outcome came about; 0 if that was in another run.
         edition: as `code`, and also differs after an edit that keeps a workflow's version.
         borrowed: the record of another call, whose outcome a person has accepted for it in a retry.
         is_unverified: it is a late result of a release up to 0.4.0, which also stored those of steps that gave up.
     """
 
     __slots__ = (
-        "_details_text", "accepted", "begun", "borrowed", "code", "completed", "details", "digest", "edition",
-        "fingerprint", "format", "is_unverified", "key", "kind", "name", "retries",
+        "_details_text", "accepted", "attempt", "begun", "borrowed", "code", "completed", "details", "digest",
+        "edition", "fingerprint", "format", "is_unverified", "key", "kind", "name", "retries",
     )  # fmt: skip
 
     def __init__(
@@ -95,6 +96,7 @@ class Recorded:
         self.retries = 0
         self.accepted: frozenset[tuple[str | None, str | None]] = _NOTHING
         self.format = FIRST_FORMAT
+        self.attempt = 0
         self.borrowed: Recorded | None = None
         self.is_unverified = False
 
@@ -119,7 +121,9 @@ class Recorded:
         self.accepted |= {(name, digest)}
 
     def note_reuse_of(self, earlier: Recorded) -> None:
-        """Set `borrowed` if the record whose outcome it has got had other arguments."""
+        """Take over where the outcome of an earlier record came from. If that had other arguments, set `borrowed`."""
+        if earlier.completed is not None:
+            self.attempt = earlier.attempt
         if earlier.fingerprint.arguments != self.fingerprint.arguments:
             self.borrowed = earlier
 

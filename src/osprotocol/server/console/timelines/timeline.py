@@ -254,6 +254,8 @@ class Timeline:
                 self.attempts.append(Span(str(data["attempt"]), event.at))
             case "run.retrying":
                 self._apply_retry(event.at, data)
+            case "run.offered" if self.attempts:  # a retry has planned again
+                self._supersede(event.at, data)
             case "run.offered":
                 self._set_aside(data)
             case "run.paused":
@@ -330,6 +332,10 @@ class Timeline:
     def _apply_retry(self, at: datetime, data: dict[str, Any]) -> None:
         if self.attempts:
             self.attempts[-1].ended_at, self.attempts[-1].reason = at, _error_text(data)
+        self._supersede(at, data)
+
+    def _supersede(self, at: datetime, data: dict[str, Any]) -> None:
+        """End the bars of the operations that a retry executes again."""
         self._set_aside(data)
         for position in data.get("forgotten", ()):
             for key in (position, f"?{position}"):
