@@ -260,3 +260,15 @@ async def test_the_delay_between_attempts_is_not_active() -> None:
         await client.clock.advance(timedelta(seconds=60))
         found = clocks(await read(client, execution.id), to_datetime(client.clock.now()))
         assert found.total - found.active == timedelta(seconds=2)
+
+
+def test_a_retry_that_plans_again_supersedes_the_failed_step_within_its_attempt() -> None:
+    read = timeline(
+        event(1, "run.started", 0),
+        event(2, "run.claimed", 0, attempt=1),
+        event(3, "step.failed", 1, key="1", name="upload", startedAt=at(0)),
+        event(4, "run.offered", 2, forgotten=["1"], offered=[]),
+        event(5, "run.claimed", 2, attempt=1),
+        event(6, "step.completed", 3, key="1", name="upload", startedAt=at(2)),
+    )
+    assert ([bar.is_superseded for bar in read.bars], len(read.attempts)) == ([True, False], 1)
