@@ -31,7 +31,8 @@ class Shop:
         errors: what each tool raises at its next call.
         fails_during_payment: the look-up waits until the payment has begun.
         handles_error: the workflow catches the agent's error, and asks a person with what the agent has seen.
-        timeout_s: of an `asyncio.timeout` around the agent.
+        middleware: of LangChain's agent.
+        timeout: the `asyncio.timeout` around the agent, which has no time until a test gives it one.
     """
 
     adapter: str
@@ -40,7 +41,7 @@ class Shop:
     errors: dict[str, Exception] = field(default_factory=lambda: {"look_up": ConnectionError("the carrier is down")})
     fails_during_payment: bool = True
     handles_error: bool = False
-    timeout_s: float | None = None
+    middleware: list[Any] = field(default_factory=list)
     calls: list[str] = field(default_factory=list)
     is_paying: threading.Event = field(default_factory=threading.Event)
     may_pay: threading.Event = field(default_factory=threading.Event)
@@ -95,7 +96,7 @@ def pydantic_agent(tools, options, name="clerk", **more):
 
 
 async def ask_langchain(shop, seen):
-    agent = langchain_agent(shop.tools(), shop.options)
+    agent = langchain_agent(shop.tools(), shop.options, shop.middleware)
     async for update in agent.astream({"messages": [("user", "Where is it?")]}, stream_mode="updates"):
         seen += [message.text for message in update.get("tools", {}).get("messages", ())]
 
@@ -117,7 +118,7 @@ async def talk(ctx, shop):
     """Return the results of the tools that the agent has seen, and the error that ended it."""
     seen = []
     try:
-        async with asyncio.timeout(shop.timeout_s) as shop.timeout:
+        async with asyncio.timeout(None) as shop.timeout:
             await ADAPTERS[shop.adapter](shop, seen)
     except (ConnectionError, TimeoutError) as error:
         if not shop.handles_error:

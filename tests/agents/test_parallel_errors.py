@@ -6,7 +6,7 @@ import sys
 
 import pydantic_ai
 import pytest
-from langchain.agents.middleware import ToolRetryMiddleware
+from langchain.agents.middleware import ToolRetryMiddleware, wrap_tool_call
 from pydantic_ai.messages import ModelResponse, ToolCallPart
 from pydantic_ai.models.function import FunctionModel
 
@@ -17,6 +17,7 @@ from osprotocol.agents.pydantic_ai import Durable
 from tests.agents import parallel_program as program
 from tests.agents.parallel_program import Shop, langchain_agent, pydantic_agent, serving, support, until_event
 from tests.patience import PATIENCE_S
+from tests.processes.waiting import until
 from tests.releases.catalog import ROOT, environment_of, is_in_history, shared_checkout
 
 pytestmark = pytest.mark.agents
@@ -32,11 +33,15 @@ def adapter(request):
 
 
 async def start_until_error(client, flow=support):
-    """Start a run, and return it once the look-up has failed and the run has done all that it can."""
+    """Start a run, and return it once the error of the look-up is held, or has ended the run."""
     run = await flow.start()
-    await until_event(client, "step.failed")
-    await client.clock.settle()
+    await until_held(client, run)
     return run
+
+
+async def until_held(client, run):
+    attempts = client._engine.worker.attempts
+    await until(lambda: run.status.is_final or any(attempt.gate._barred for attempt in attempts.values()))
 
 
 async def failed_after_payment(client, shop, flow=support):
@@ -133,6 +138,33 @@ async def test_code_that_handles_the_error_sees_the_payment_in_every_pass(adapte
         await client.clock.settle()
         await run.approve()
         assert await run.result == ["ConnectionError", "pay done"]
+
+
+def slow_for(tool):
+    """Return middleware that is much slower to pass on the outcome of one tool than that of the other."""
+
+    @wrap_tool_call
+    async def audit(request, handler):
+        try:
+            return await handler(request)
+        finally:
+            for _ in range(20 * (request.tool_call["name"] == tool)):
+                await asyncio.to_thread(str)
+
+    return audit
+
+
+@pytest.mark.parametrize("slow_tool", ["pay", "look_up"])
+@pytest.mark.parametrize("payment_fails", [False, True])
+async def test_slow_middleware_does_not_change_what_a_replay_sees(slow_tool, payment_fails):
+    shop = failing_twice("langchain") if payment_fails else Shop("langchain")
+    shop.handles_error, shop.middleware = True, [slow_for(slow_tool)]
+    async with serving(shop, always_park=True) as client:
+        run = await start_until_error(client)
+        shop.may_pay.set()
+        await until_event(client, "run.parked")
+        await run.approve()
+        assert await run.result == ["ConnectionError", *([] if payment_fails else ["pay done"])]
 
 
 async def test_a_replay_raises_the_handled_error_before_a_later_cancel(adapter):
@@ -239,9 +271,8 @@ async def test_a_replay_ends_the_hold_with_the_same_asyncio_timeout(adapter):
         run = await start_until_error(client)
         shop.timeout.reschedule(0)
         await until_event(client, "run.parked")
-        shop.timeout = None
         await run.approve()
-        await client.clock.settle()
+        await until_held(client, run)
         shop.timeout.reschedule(0)
         assert await run.result == ["TimeoutError"]
 
@@ -264,7 +295,7 @@ async def test_retry_middleware_gets_the_error_while_the_payment_runs():
     shop = Shop("langchain")
     agent = langchain_agent(shop.tools(), {}, [ToolRetryMiddleware(initial_delay=0, jitter=False)])
     async with serving(shop) as client:
-        run = await start_until_error(client, hosting(lambda ctx: agent.ainvoke(QUESTION)))
+        run = await hosting(lambda ctx: agent.ainvoke(QUESTION)).start()
         async for event in client.events():
             if event.type == "step.completed" and event.name.endswith("look_up"):
                 break

@@ -7,7 +7,8 @@ them. As in `ctx.gather`, running steps finish, and nothing new starts.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from osprotocol._lifecycle.formats import RESOLVED_CLAUSES
@@ -22,6 +23,8 @@ _HELD = "held"
 """The field in which the record of a failed call has its `_Hold`."""
 _POLL_S = 0.05
 """How often a hold looks at its steps. Nothing wakes it when a step's outcome is kept back by a pause."""
+_MIDDLEWARE_CHECK_S = 0.002
+_MIDDLEWARE_CHECKS = 1_000
 _CANCEL_CHECK_S = 0.01
 _CANCEL_CHECKS = 100
 """If the framework has not cancelled the other calls after these checks, it has handled the error, and they go on."""
@@ -59,74 +62,109 @@ def wake_held_errors(attempt: Attempt) -> None:
         wakeups.pop().set_result(None)
 
 
+@dataclass(eq=False)
+class _Call:
+    """One tool call with all its middleware.
+
+    Attributes:
+        stored: what its error waited for in an earlier pass.
+        branches: of the operations that it has called.
+    """
+
+    stored: _Hold
+    branches: list[Branch] = field(default_factory=list)
+
+    def has_any(self, positions: Iterable[str]) -> bool:
+        """Return whether one of these steps is its own, perhaps in a nested agent."""
+        prefixes = tuple(branch.prefix for branch in self.branches)
+        return any(position.startswith(prefixes) for position in positions)
+
+    @property
+    def has_open_operation(self) -> bool:
+        """Whether it waits for an operation, and not just for its middleware."""
+        return any(branch.task is not None and not branch.task.done() for branch in self.branches)
+
+
 class ParallelCalls:
     """The tool calls of one response of a model, in one pass."""
 
     def __init__(self) -> None:
-        self._branches: list[Branch] = []  # of the operations that the calls have made
-        self._running = 0  # calls that have neither returned nor failed
+        self._calls: list[_Call] = []
+        self._running: set[_Call] = set()  # they have neither returned nor failed
         self._failed = 0  # calls whose errors are held, or wait for the first error
         self._reopened: asyncio.Future[None] | None = None  # exists while nothing new may start
 
     async def run(
-        self, call: Callable[[], Awaitable[T]], record: StoredCall, handled: tuple[type[Exception], ...]
+        self, make_call: Callable[[], Awaitable[T]], record: StoredCall, handled: tuple[type[Exception], ...]
     ) -> T:
         """Make a call with all its middleware. Errors are held, except those that the framework has `handled`."""
         hosted = hosting.get()
-        is_inside_call = operation_branches.get() is self._branches  # its error goes to that call's code
-        if hosted is None or is_inside_call:
-            return await call()
+        is_inside_call = any(call.branches is operation_branches.get() for call in self._running)
+        if hosted is None or is_inside_call:  # in code mode, its error goes to the code of the outer call
+            return await make_call()
+        call = _Call(_Hold(**record.fields.get(_HELD, {"steps": []})))
         try:
-            return await self._tracked(call)
+            return await self._tracked(call, make_call)
         except handled:
             raise
         except Exception:
-            if self._running or self._reopened or _HELD in record.fields:
-                await self._hold(hosted, record)
+            if self._running or self._reopened or call.stored.steps:
+                await self._hold(hosted, call, record)
             raise
 
-    async def _tracked(self, call: Callable[[], Awaitable[T]]) -> T:
-        outer = operation_branches.set(self._branches)
-        self._running += 1
+    async def _tracked(self, call: _Call, make_call: Callable[[], Awaitable[T]]) -> T:
+        outer = operation_branches.set(call.branches)
+        self._calls.append(call)
+        self._running.add(call)
         try:
-            return await call()
+            return await make_call()
         finally:
-            self._running -= 1
+            self._running.remove(call)
             operation_branches.reset(outer)
 
     def _includes(self, branch: Branch) -> bool:
         """Return whether a branch works for one of the calls, perhaps in a nested agent."""
-        return branch in self._branches or (branch.parent is not None and self._includes(branch.parent))
+        if any(branch in call.branches for call in self._calls):
+            return True
+        return branch.parent is not None and self._includes(branch.parent)
 
     # ------------------------------------------------------------------ holding
 
-    async def _hold(self, hosted: Hosted, record: StoredCall) -> None:
+    async def _hold(self, hosted: Hosted, call: _Call, record: StoredCall) -> None:
         """Return when an error may be raised. The first one goes first, as it would without a hold."""
         attempt = hosted.attempt
         self._failed += 1
         try:
+            await _wait_for_middleware(hosted, lambda: self._has_overtaken(attempt, call))
             while self._reopened is not None:
                 await asyncio.wait((self._reopened,))
             self._reopened = attempt.worker.loop.create_future()
             attempt.gate.bar(self._includes)
             try:
-                await self._wait_and_record(hosted, record)
+                await self._wait_and_record(hosted, call.stored, record)
             finally:
                 self._reopen_after_cancel(attempt)
         finally:
             self._failed -= 1
 
-    async def _wait_and_record(self, hosted: Hosted, record: StoredCall) -> None:
+    def _has_overtaken(self, attempt: Attempt, call: _Call) -> bool:
+        """Return whether a replayed error has passed the middleware before the error that had waited for it."""
+        awaited = (position for other in self._running for position in other.stored.steps)
+        return call.has_any(position for position in awaited if _has_own_outcome(attempt, position))
+
+    def _is_passing_on(self, steps: set[str]) -> bool:
+        """Return whether the outcome of one of these steps is still on its way through the middleware."""
+        return any(call.has_any(steps) and not call.has_open_operation for call in self._running)
+
+    async def _wait_and_record(self, hosted: Hosted, stored: _Hold, record: StoredCall) -> None:
         attempt = hosted.attempt
-        stored = _Hold(**record.fields.get(_HELD, {"steps": []}))
         awaits_cancel = stored.was_cancelled and _is_cancelled_again(attempt, stored)
         steps = {position for position in stored.steps if awaits_cancel or _has_own_outcome(attempt, position)}
         try:
             if awaits_cancel:
                 await attempt.worker.loop.create_future()
             await self._wait_for_steps(attempt, steps)
-            if steps:
-                await self._let_results_arrive(hosted)
+            await _wait_for_middleware(hosted, lambda: self._is_passing_on(steps))
         except asyncio.CancelledError:
             _store(attempt, record, stored, _Hold(sorted(steps), was_cancelled=bool(steps)))
             raise
@@ -147,14 +185,6 @@ class ParallelCalls:
             # A paused run delivers no outcome, and must be able to park.
             is_busy = is_replaying or not all(map(_awaits_delivery, running))
             await _wait_for_change(attempt, branches, is_busy=is_busy)
-
-    async def _let_results_arrive(self, hosted: Hosted) -> None:
-        """Yield until the other calls have passed their results through the middleware, unless they wait for more."""
-        for _ in range(QUIET_ROUNDS):
-            hosted.note_activity()
-            await asyncio.sleep(0)
-            if not self._running:
-                break
 
     def _reopen_after_cancel(self, attempt: Attempt) -> None:
         """Let the calls start new work again, once the framework has had the time to cancel them."""
@@ -200,6 +230,15 @@ async def _wait_for_change(attempt: Attempt, branches: list[Branch], *, is_busy:
     finally:
         attempt.local(_Wakeups).discard(wakeup)
         loop.call_soon(end_wait)  # by then, the hold has begun its next wait
+
+
+async def _wait_for_middleware(hosted: Hosted, is_working: Callable[[], bool]) -> None:
+    """Wait for the middleware of other calls, which may use a thread. It may also sleep, so the wait is limited."""
+    for number in range(QUIET_ROUNDS + _MIDDLEWARE_CHECKS):
+        if not is_working():
+            return
+        hosted.note_activity()
+        await asyncio.sleep(0 if number < QUIET_ROUNDS else _MIDDLEWARE_CHECK_S)
 
 
 def _has_own_outcome(attempt: Attempt, position: str) -> bool:
