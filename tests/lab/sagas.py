@@ -16,8 +16,13 @@ _OFTEN = (
     *(f"rollback: {cause}" for cause in ("error", "stop", "cancel", "timeout")),
     *(f"a {status} run was retried after a rollback" for status in ("failed", "cancelled")),
     *("undo failed: retry", "undo failed: skip", "force skipped an undo", "undone work was done again"),
+    "undo running: closed by itself",
 )
-_RARE = ("undo overdue: retry", "undo overdue: skip", "undo running: retry", "undo running: skip")
+_RARE = (
+    *("undo overdue: retry", "undo overdue: skip", "undo running: retry", "undo running: skip"),
+    *("an operator continued after a rejection", "an operator cancelled after a rejection"),
+    *("a retry tried the work whose failure it had replayed", "a rollback finished after its bug was fixed"),
+)
 
 HARNESS = Harness(
     name="sagas",

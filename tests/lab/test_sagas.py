@@ -2,23 +2,28 @@
 
 import pytest
 
-from tests.lab import sagas
-from tests.lab.harness import check_cases
+from tests.lab.harness import Tally
+from tests.lab.sim.crossings.rollbacks import Rollbacks
+from tests.lab.simulation import play
+
+
+def _check(number: int) -> None:
+    play(Rollbacks(number, mishap_share=0), Tally())  # a mishap would change the timing
 
 
 @pytest.mark.parametrize("number", [319, 380, 785, 1043, 1228])
 def test_a_replay_does_not_overtake_the_end_of_hosted_code(number: int) -> None:
-    check_cases(sagas.HARNESS, range(number, number + 1))
+    _check(number)
 
 
 def test_a_stopped_branch_waits_for_its_child_until_the_cancel_in_a_replay_too() -> None:
-    check_cases(sagas.HARNESS, range(1403, 1404))
+    _check(1403)
 
 
 def test_halted_code_registers_no_undo_after_its_rollback() -> None:
-    check_cases(sagas.HARNESS, range(1362, 1363))
+    _check(1362)
 
 
 @pytest.mark.parametrize("number", [1083, 1999])
 def test_a_crash_does_not_end_a_stopped_inner_group_early(number: int) -> None:
-    check_cases(sagas.HARNESS, range(number, number + 1))
+    _check(number)

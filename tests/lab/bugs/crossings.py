@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.lab.bugs.shape import Bug, Cases
+from tests.lab.bugs.shape import Bug, Cases, Node
 
 _CROSSINGS = Cases("simulation", 99, 300)
 """One less than a block, which would go on until all pairs have met."""
@@ -61,5 +61,32 @@ BUGS = (
         '            if one.kind == "child" or not self._must_ask(one):\n',
         _CROSSINGS,
         r"made payment \d+ on \d+ approvals",
+    ),
+    Bug(
+        "an unread rejection only warns",
+        "the manager rejects the order, and it is shipped",
+        "_runtime/operations/unread_rejections.py",
+        "while is_new and _undecided(attempt, unread):",
+        "while False:",
+        Cases("sagas", 20),
+        r"and no operator has answered",
+    ),
+    Bug(
+        "a retry ends with a failure that it has only replayed",
+        "one outage fails a step and its cleanup, and the retry never tries that step",
+        "_engine/worker/completer.py",
+        "if is_retryable and await self._plan_again(attempt, failure, replayed):",
+        "if False:",
+        Cases("sagas", 20),
+        r"which it had only replayed",
+    ),
+    Bug(
+        "an except clause counts by its spelling",
+        "the loser of a race keeps its booking, because its clause names the cancel through a tuple",
+        "_runtime/core/except_clauses.py",
+        "classes = _resolve(test, frame)",
+        "classes = None",
+        Node("tests/runtime/core/test_except_clauses.py::test_a_clause_that_holds_the_cancel_gets_it"),
+        r"'booked' != 'release'|\['book', 'booked'\]",
     ),
 )

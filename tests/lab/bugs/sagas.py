@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.lab.bugs.shape import Bug, Cases
+from tests.lab.bugs.shape import Bug, Cases, Node
 
 _SAGAS = Cases("sagas", 20)
 
@@ -42,5 +42,23 @@ BUGS = (
         "1",
         _SAGAS,
         r"belongs to undone work",
+    ),
+    Bug(
+        "a rollback's request about running work stays open",
+        "the refund waits for a person, although the slow charge has long ended",
+        "_runtime/operations/sagas/rollback.py",
+        "self._ask(question, lambda: find() is None)",
+        "self._ask(question)",
+        _SAGAS,
+        r"do not come to an end.*The rollback waits for",
+    ),
+    Bug(
+        "the end of a block does not look for a stored cancel",
+        "the order is cancelled in time, and stays charged",
+        "_runtime/operations/sagas/saga.py",
+        "if self._may_miss_cancel(block):",
+        "if False:",
+        Node("tests/lab/test_mishaps.py::test_the_rules_hold_in_a_mishap[event.cancel_at_end]"),
+        r"after its cancel was stored",
     ),
 )

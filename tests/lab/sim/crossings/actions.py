@@ -8,13 +8,14 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
-from osprotocol import Retry
+from osprotocol import Cancel, Retry
 from osprotocol._foundation.clock import to_datetime, to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol.errors import InputExpiredError, InvalidOptionError, InvalidTransitionError
-from tests.lab.sim.crossings import rules
-from tests.lab.sim.crossings.office import Office
-from tests.lab.sim.crossings.operations import argument_of, draw_work, request_options
+from tests.lab.sim.crossings import rules, undos
+from tests.lab.sim.crossings.blocks import Blocks
+from tests.lab.sim.crossings.office import SLOW_WORK, Office
+from tests.lab.sim.crossings.operations import Work, argument_of, draw_work, request_options
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS
 from tests.lab.sim.crossings.runs import Asked, Run
 
@@ -82,6 +83,59 @@ async def _cancel_at_finally(office: Office) -> None:
         await (await office.handle(run)).pause("wait", by="olaf")
     await office.nap(100, 300)
     await (await office.handle(run)).cancel("enough", by="olaf")
+
+
+def _plain_step(office: Office, **more: Any) -> Work:
+    return {**draw_work(office.draw, "step"), "step": "plain", "failures": 0, **more}
+
+
+def _beside(office: Office, *branches: Work) -> Work:
+    return _plain_step(office) | {"kind": "gather", "features": [], "inner": list(branches)}
+
+
+async def _provoke_outage(office: Office) -> None:
+    """Start a run in which a step and its `finally` step fail once each, and have it retried."""
+    chance, work = office.chance, _plain_step(office, failures=1, unlock_ms=5)
+    work["label"] = chance.choice((rules.OUTAGE, rules.OUTAGE, rules.DECLINED)) + work["label"]
+    if chance.random() < 0.3:
+        work = _beside(office, work, _plain_step(office))
+    program = Blocks(chance, chance.choice((0, 0, 0.5))).around([_plain_step(office), work, _plain_step(office)])
+    retry = Retry(attempts=chance.choice((0, 1, 1, 2)), delay_ms=chance.choice((0, 150)))
+    await _retry_when_ended(office, await office.start("sim.part", program, {"retry": retry}, ["event.outage"]))
+
+
+async def _provoke_slow_work(office: Office) -> None:
+    """Start a run whose thread, or that of its child, outlasts both its timeout and the time for cleanup."""
+    work = _plain_step(office, step="timed_thread", ms=5 * STEP_TIMEOUT_MS, hangs=True, is_deaf=True)
+    if office.chance.random() < 0.3:
+        work = _plain_step(office, kind="run", inner=[work])
+    block = Blocks(office.chance, 0).enclosing([work, _plain_step(office, kind="raise")])
+    await office.start("sim.part", [block], {"cancel": Cancel(graceful_timeout_ms=120)}, [SLOW_WORK])
+
+
+async def _cancel_at_end_of_block(office: Office) -> None:
+    """Cancel a run at about the instant when the last step of its block returns."""
+    work = _plain_step(office, ms=100)
+    run = await office.start("sim.part", [Blocks(office.chance, 0).enclosing([work])], {}, ["event.cancel_at_end"])
+    execution = await office.handle(run)
+    await office.find(lambda: [run] if run.begun[work["label"]] else [])
+    elapsed_ms = (office.world.now_us - run.seen["saga.started"]) / 1_000
+    await office.nap(92 - elapsed_ms, 102 - elapsed_ms)
+    await execution.cancel("enough", by="olaf")
+
+
+async def start_with_bug(office: Office) -> Run:
+    """Start a run whose block raises in releases that are not fixed, perhaps beside another block."""
+    chance, blocks = office.chance, Blocks(office.chance, office.chance.choice((0, 0.6)))
+    work = blocks.enclosing([_plain_step(office) for _ in range(chance.randint(1, 3))])
+    label = f"{undos.BUG}-{work['label']}"
+    undo = {"label": label, "block": work["label"], "step": "plain", "ms": 300}
+    work["inner"] = [_plain_step(office, undo=undo), *work["inner"], _plain_step(office, kind="bug")]
+    work["inner"] += [_plain_step(office)] * chance.randint(0, 1)
+    if chance.random() < 0.4:
+        work = _beside(office, work, blocks.enclosing([_plain_step(office, ms=350), _plain_step(office, ms=350)]))
+    retry = Retry(attempts=chance.choice((0, 1)), delay_ms=0)
+    return await office.start("sim.part", [work | {"is_free": True}], {"retry": retry}, [])
 
 
 async def _pause(office: Office) -> None:
@@ -348,4 +402,7 @@ ACTIONS: dict[str, Callable[[Office], Awaitable[None]]] = {
     "event.step_timeout": _provoke_timeout,
     "event.hang": _provoke_hang,
     "event.cancel_at_finally": _cancel_at_finally,
+    "event.outage": _provoke_outage,
+    SLOW_WORK: _provoke_slow_work,
+    "event.cancel_at_end": _cancel_at_end_of_block,
 }

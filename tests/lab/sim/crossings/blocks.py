@@ -67,6 +67,10 @@ class Blocks:
                 wrapped.append(self._covered(rest.pop(0), enclosing))
         return wrapped
 
+    def enclosing(self, program: list[Work]) -> Work:
+        """Return one block around a whole program. No code handles its error."""
+        return self._block(program, ()) | {"is_handled": False}
+
     def _begins_block(self, enclosing: tuple[str, ...]) -> bool:
         share = self._density / 3 if enclosing else self._density
         return len(enclosing) < _DEEPEST and self._chance.random() < share

@@ -16,7 +16,8 @@ import random
 
 from tests.lab.sim.crossings.actions import ACTIONS
 from tests.lab.sim.crossings.blocks import SAGA
-from tests.lab.sim.crossings.operations import FINALLY, KINDS
+from tests.lab.sim.crossings.office import SLOW_WORK
+from tests.lab.sim.crossings.operations import FINALLY, KINDS, UNREAD
 from tests.lab.sim.crossings.options import OPTIONS
 from tests.lab.sim.crossings.release import BUSY_LOOP, HOOKS, IN_STEPS, WATCHFUL
 
@@ -49,10 +50,15 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     "event.rollback": ("event.deploy",),
     WATCHFUL: (),
     FINALLY: (),
+    UNREAD: ("ctx.wait_for_approval",),
+    SLOW_WORK: (WATCHFUL,),  # only then do threads take virtual time
+    "event.fix": (),
 }
 """Each feature, with those of which it needs one in order to happen."""
 FEATURES = (*_NEEDS, SAGA)
 """Every pair of them can meet: options that exclude each other do so only within one step or operation."""
+MISHAPS = (UNREAD, "event.outage", SLOW_WORK, "event.fix", "event.cancel_at_end")
+"""A world draws these last, so that it is otherwise the same with and without them."""
 
 _REAL = "virtual time cannot hold it; tests/processes/test_pairs.py has it"
 EXCUSES = {
@@ -88,12 +94,18 @@ def features_of(number: int) -> frozenset[str]:
     """Return the features that a world may use. They follow from its number alone, whatever the product does."""
     chance = random.Random(f"features {number}")
     share = _SHARES[number % len(_SHARES)]
-    drawn = [feature for feature in _NEEDS if feature in _ALWAYS or chance.random() < share]
+    ordinary = (feature for feature in _NEEDS if feature not in MISHAPS)
+    drawn = [feature for feature in ordinary if feature in _ALWAYS or chance.random() < share]
     if number % len(_SHARES) == 0:
         drawn += _THEMES[number // len(_SHARES) % len(_THEMES)]
     features = with_needs(drawn, chance)
     has_sagas = chance.random() < share / 2  # they also have worlds of their own, in `rollbacks.py`
-    return features | {SAGA} if has_sagas else features
+    return with_mishaps(features | {SAGA} if has_sagas else features, chance, share / 2)
+
+
+def with_mishaps(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
+    """Return these features, and about that share of the `MISHAPS`."""
+    return features | with_needs([mishap for mishap in MISHAPS if chance.random() < share], chance)
 
 
 def with_needs(features: list[str], chance: random.Random) -> frozenset[str]:

@@ -89,12 +89,15 @@ class Ledger(Watcher):
         if label.startswith("pay "):
             self.books.payments[label].add(key)
             self.report(rules.unapproved_payment(self, run, label))
+        self.report(rules.unanswered_rejection(self, run, label))
         if not node.was_evicted:  # it may not know yet that it has lost its runs
             self.report(rules.begun_while_held(self, node, run, label), rules.repeated(run, label, once=once))
-            self.report(rules.repeated_by_retry(self, run, label) if once else None)
+            self.report(rules.repeated_by_retry(self, run, label) if once else None, rules.repeated_decline(run, label))
             self.report(*undos.wrong_effect(self, effect, work), undos.unasked_repetition(effect) if once else None)
         self.report(rules.repeated_after_restore(self, run, label))
         run.begun[label] += 1
+        run.tried.add(label)
+        run.failed_before_cancel.discard(label)
         run.in_doubt.add(label)
         run.positions.add(position)
         self._since_backup.add((run.family, label))
@@ -134,7 +137,11 @@ class Ledger(Watcher):
                     asked.reason = asked.payload["reason"]
                     self.world.mark(f"attention: {asked.reason}")
                 self.report(rules.wrong_event(self, run, event, data, asked), undos.wrong_event(self, run, event))
+                self.report(undos.wrong_end(self, run, event))
                 undos.enter_event(self, run, event, data, asked)
+                if event.type == "run.retrying":
+                    run.tried.clear()
+            run.is_under_way = True
         self.report(*(rules.wrong_slot(self, run) for run in placed))
         for run in cancelled:
             if run.parent is not None and not (run.parent.is_final or run.parent.is_cancelling):

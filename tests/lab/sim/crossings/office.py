@@ -17,6 +17,8 @@ from tests.lab.sim.crossings.runs import Asked, Run
 from tests.lab.sim.node import Node
 
 T = TypeVar("T")
+SLOW_WORK = "event.slow_work"
+"""Nobody answers a rollback that waits for running work."""
 
 
 class Office:
@@ -93,7 +95,8 @@ class Office:
         if not self.world.is_calm:
             is_slow = asked.is_gate or asked.kind == "attention" or asked.id in self.ledger.lost_requests
             await (self.nap(200, 700) if is_slow else self.nap(0, self.chance.choice((100, 100, 500))))
-        if asked.outcome is not None:
+        is_about_running_work = asked.reason == "undo" and asked.payload["problem"] == "running"
+        if asked.outcome is not None or (is_about_running_work and SLOW_WORK in self.draw.features):
             return
         try:
             feature = await self._answer(asked, await self.handle(asked.run))
@@ -117,6 +120,13 @@ class Office:
             people += ("cleo",)  # a person and their delegate have only one vote
         voted = {one.by for one in request.responses}
         by = self.chance.choice([one for one in people if one not in voted] or ["cleo"])
+        if asked.prompt.startswith("ship ") and self.chance.random() < 0.7:
+            await execution.reject("no", request_id=asked.id, by=by)
+            return "run.reject"
+        if asked.reason == "rejection" and not asked.run.is_cancelling and self.chance.random() < 0.3:
+            await execution.cancel("the rejection stands", by=by)
+            self.world.mark("an operator cancelled after a rejection")
+            return "run.cancel"
         if asked.kind == "approval":
             edits = request.schema_ is not None and request.revision == 1 and self.chance.random() < 0.3
             value = {"amount": 2} if edits else None

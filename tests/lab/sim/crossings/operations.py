@@ -14,7 +14,7 @@ from osprotocol.errors import ChildFailedError, InputExpiredError
 from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
-from tests.lab.sim.crossings.rules import TASKS
+from tests.lab.sim.crossings.rules import OUTAGE, TASKS
 from tests.lab.sim.crossings.runs import Sagas
 
 Work = dict[str, Any]
@@ -34,6 +34,10 @@ _NESTING = ("gather", "first", "host", "run")
 KINDS = (*_IMMEDIATE, *_WAITS, *_NESTING, "step", "map", "start", "continue_with")
 FINALLY = "code.finally"
 """Some operations are in a `try` whose `finally` has a step."""
+UNREAD = "code.unread_verdict"
+"""The code drops some approvals, or only tests their truth."""
+FIXED = 2
+"""Added to the number of a release, it gives the same release without the operation `bug`."""
 _STEPS = ("retried", "once", "thread")
 _MAPPED = (*_STEPS, *TASKS, *3 * ["slow_thread"])
 
@@ -51,6 +55,8 @@ def draw_programs(draw: Draw, count: int) -> list[list[Work]]:
     draw.chance.shuffle(deck)
     for work in deck if FINALLY in draw.features else ():
         _draw_finally(draw, work)
+    for work in deck if UNREAD in draw.features else ():
+        _draw_unread(draw, work)
     deck.sort(key=lambda work: work["kind"] not in _IMMEDIATE)  # so that they are replayed
     return [deck[number::count] for number in range(count)]
 
@@ -61,6 +67,16 @@ def _draw_finally(draw: Draw, work: Work) -> None:
         work["unlock_ms"] = draw.chance.choice((0, 50, 50, 350))
     for inner in work.get("inner", ()):
         _draw_finally(draw, inner)
+
+
+def _draw_unread(draw: Draw, work: Work) -> None:
+    """Make most approvals in an operation ones whose verdict is not read, and choose the effect that follows each."""
+    if work["kind"] == "wait_for_approval" and draw.chance.random() < 0.7:
+        work["kind"] = draw.chance.choice(("drop_approval", "test_approval"))
+        work["effect"] = draw.chance.choice(("step", "step", "run", "start"))
+        work["features"].append(UNREAD)
+    for inner in work.get("inner", ()):
+        _draw_unread(draw, inner)
 
 
 def draw_work(draw: Draw, kind: str, depth: int = 0, *, finishes: bool = False) -> Work:
@@ -119,10 +135,12 @@ class Chapter:
         self._items, self._number = list(items or ()), number
         self._rest: list[Work] = []
         self._blocks: dict[str, _Block] = {}
+        self._is_fixed = False
 
     async def run(self, program: list[Work], release: int) -> None:
         """Greet in the words of a release, charge, execute the program, and refund if it is cancelled."""
-        await self._effect("greet", release=release)
+        self._is_fixed = release >= FIXED
+        await self._effect("greet", release=release % FIXED)
         is_free = bool(program and program[0].get("is_free"))  # a run that has refunded cannot be retried
         try:
             if program and not self._number and not is_free:
@@ -167,7 +185,8 @@ class Chapter:
         try:
             await self._operate(work)
         finally:
-            await self._clean_up(f"unlock {work['label']}", ms=work["unlock_ms"])
+            outage = {"failures": 1} if work["label"].startswith(OUTAGE) else {}
+            await self._clean_up(f"unlock {work['label']}", ms=work["unlock_ms"], **outage)
 
     async def _operate(self, work: Work) -> None:
         self._ledger.note(self._ctx.id, *work["features"])
@@ -190,6 +209,11 @@ class Chapter:
 
     async def _raise(self, work: Work) -> None:
         raise ConnectionError(work["label"])
+
+    async def _bug(self, work: Work) -> None:
+        if not self._is_fixed:
+            raise ConnectionError(work["label"])
+        self._sagas.is_abandoned = self._sagas.must_fail
 
     async def _saga(self, work: Work) -> None:
         try:
@@ -276,6 +300,23 @@ class Chapter:
     async def _sign(self, work: Work) -> None:
         (await self._ctx.wait_for_approval(f"pay {work['label']}", **request_options(work["options"]))).require()
 
+    async def _drop_approval(self, work: Work) -> None:
+        await self._ctx.wait_for_approval(f"ship {work['label']} (dropped)", **request_options(work["options"]))
+        await self._ship(work)
+
+    async def _test_approval(self, work: Work) -> None:
+        if await self._ctx.wait_for_approval(f"ship {work['label']} (tested)", **request_options(work["options"])):
+            await self._ship(work)
+
+    async def _ship(self, work: Work) -> None:
+        label = f"ship {work['label']}"
+        if work["effect"] == "step":
+            await self._effect(label)
+            return
+        program = [{"kind": "log", "label": label, "features": [], "is_free": True}]
+        with suppress(ChildFailedError):
+            await getattr(self._ctx, work["effect"])(self._workflows["sim.part"], program)
+
     async def _wait_for_input(self, work: Work) -> None:
         await self._ctx.wait_for_input(f"count {work['label']}", int, **request_options(work["options"]))
 
@@ -307,7 +348,7 @@ def argument_of(work: Work) -> Work:
 
 
 def _facts_of_block(work: Work) -> Work:
-    return {name: work[name] for name in ("before", "undo", "hangs") if name in work}
+    return {name: work[name] for name in ("before", "undo", "hangs", "is_deaf") if name in work}
 
 
 def request_options(drawn: dict[str, Any]) -> dict[str, Any]:

@@ -9,10 +9,11 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
+from osprotocol.errors import TerminalError
 from tests.lab.sim.crossings.ledger import Ledger
-from tests.lab.sim.crossings.operations import Chapter, Work
+from tests.lab.sim.crossings.operations import FIXED, Chapter, Work
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS, Draw
-from tests.lab.sim.crossings.rules import STOPPED, TASKS
+from tests.lab.sim.crossings.rules import DECLINED, STOPPED, TASKS
 from tests.lab.sim.threads import SteppedThread
 
 ROOTS = ("sim.order", "sim.letter")
@@ -84,7 +85,7 @@ class Code:
         if number not in self._releases:
             found = self._releases[number] = {}
             for name, (options, _) in self._ledger.definitions.items():
-                given = {**options, "version": str(number + 1)} if "version" in options else options
+                given = {**options, "version": str(number % FIXED + 1)} if "version" in options else options
                 if name in TASKS:
                     found[name] = task(name=name, **given)(self._function(options, [], is_async=name == TASKS[0]))
                 else:
@@ -140,12 +141,12 @@ class Code:
         ledger.has_slow_threads |= current.name == "slow_thread"
 
         def end() -> str:
-            if is_watchful and self._is_told_to_stop(work.get("ms", 0)):
+            if is_watchful and self._is_told_to_stop(work.get("ms", 0), is_deaf="is_deaf" in work):
                 return self._stop_early(label)
             ledger.tries[label] += 1
             if ledger.tries[label] <= work.get("failures", 0):
                 run.in_doubt.discard(label)
-                raise ConnectionError(label)
+                raise (TerminalError if label.startswith(DECLINED) else ConnectionError)(label)
             if "hangs" not in work and node.wall_us - current.started_at < STEP_TIMEOUT_MS * 1_000:
                 ledger.in_time.add(where)
             if in_thread and self._blocks:
@@ -159,14 +160,14 @@ class Code:
         finally:
             effect.until_us = world.now_us + linger_ms * 1_000
 
-    def _is_told_to_stop(self, within_ms: int) -> bool:
-        """Work for so long in a thread, or until the stop signal is set."""
+    def _is_told_to_stop(self, within_ms: int, *, is_deaf: bool) -> bool:
+        """Work for so long in a thread, or until the stop signal is set. A deaf step never looks at that."""
         thread, current = threading.current_thread(), current_step()
         assert isinstance(thread, SteppedThread)
         self._ledger.note(current.run_id, WATCHFUL)
         for _ in range(within_ms // _LOOK_MS):
             thread.sleep(_LOOK_MS / 1_000)
-            if current.cancelled.is_set():
+            if not is_deaf and current.cancelled.is_set():
                 return True
         return False
 

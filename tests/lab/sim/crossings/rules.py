@@ -6,6 +6,7 @@ They judge by effects, events and what callers were told, and call none of the p
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from itertools import takewhile
 from pathlib import Path
@@ -28,6 +29,10 @@ if TYPE_CHECKING:
 TASKS = ("sim.job", "sim.chore")
 STOPPED = "stopped before the end of "
 """Begins the result of a try that returns early."""
+OUTAGE = "outage-"
+"""Begins the label of a step that fails once, as does the step in its `finally` block."""
+DECLINED = f"{OUTAGE}declined-"
+"""The same, but the first of these failures is terminal."""
 _EXPECTED_ERRORS = {
     *("ConnectionError", "StepFailedError", "StepTimedOutError", "PartialFailureError"),
     *("ChildFailedError", "RunTimedOutError"),
@@ -48,8 +53,14 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             return _skipped_cleanup(ledger, run)
         case "run.failed" if run.source is not None and "cannot retry because" in data["message"]:
             ledger.world.mark("two retries wanted one child run")
-        case "run.failed" if data["type"] not in _EXPECTED_ERRORS:
+        case "run.failed" if not _is_expected(run, data):
             return f"{run} failed with {data['type']}, which its code does not raise: {data['message']}"
+        case "run.failed" | "run.retrying":
+            return _untried_work(run, data.get("error", data))
+        case "run.offered" if run.is_under_way:
+            ledger.world.mark("a retry tried the work whose failure it had replayed")
+        case "run.started" if run.source is None and (starter := run.parent or run.started_in) is not None:
+            return unanswered_rejection(ledger, starter, _first_label(data["work"]))
         case "run.mismatched" if data["recorded"] == "a step that may have begun":
             if run.workflow in TASKS or all(one.lost_codes <= {run.code} for one in run.lineage):
                 return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
@@ -60,11 +71,18 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         case "step.failed" | "step.retrying":
             return _false_timeout(ledger, run, event, data.get("error", data))
         case "request.opened" if asked is not None:
-            return _needless_question(ledger, asked) or _unnamed_rejection(ledger, asked)
+            return _needless_question(ledger, asked) or _unnamed_rejection(ledger, asked) or _needless_stop(asked)
         case "request.completed" if asked is not None and asked.kind == "approval" and data["approved"]:
+            asked.is_granted = True
             ledger.books.approvals[asked.prompt].add(asked.id)
             return _wrong_approval_by_timeout(ledger, asked) if asked.outcome == "expired" else None
     return None
+
+
+def _is_expected(run: Run, error: dict[str, Any]) -> bool:
+    if error["type"] == "RuntimeError":
+        return run.sagas.is_abandoned and "no longer raises" in error["message"]
+    return error["type"] in _EXPECTED_ERRORS or error["message"].startswith(DECLINED)
 
 
 def repeated(run: Run, label: str, *, once: bool) -> str | None:
@@ -93,6 +111,63 @@ def repeated_by_retry(ledger: Ledger, run: Run, label: str) -> str | None:
         return None
     ledger.world.mark("a retry met a cut-off at-most-once step")
     return None if answers else f"the at-most-once effect {label} was cut off, and the retry {run} did not ask"
+
+
+# ------------------------------------------------------------------ a retry tries the work
+
+
+def _untried_work(run: Run, error: dict[str, Any]) -> str | None:
+    """No retry ends with the failure of a step that it has not tried, unless that is terminal."""
+    found = re.search(rf"(?<!unlock ){OUTAGE}[0-9a-f]{{6}}", error["message"])
+    if found and found[0] not in run.tried and run.is_under_way and run.origin != "fork":
+        return f"an attempt of {run} ended with the failure of {found[0]}, which it had only replayed"
+    return None
+
+
+def repeated_decline(run: Run, label: str) -> str | None:
+    """Only a person repeats a step whose failure was terminal: in another run, or by an answer about an undo."""
+    is_answered = any(asked.reason == "undo" and label in asked.prompt for asked in run.requests.values())
+    if label in run.declined and not is_answered:
+        return f"effect {label} of {run} began again after its terminal failure"
+    return None
+
+
+# ------------------------------------------------------------------ an unread rejection has no effect
+
+
+def _first_label(work: Any) -> str:
+    return str((work[0] if isinstance(work, list) else work)["label"])
+
+
+def _stops_its_run(asked: Asked) -> bool:
+    """Return whether the code goes on as if this were approved. One that it drops may expire."""
+    is_refused = asked.outcome == "rejected" or (asked.outcome == "expired" and asked.prompt.endswith("(tested)"))
+    return asked.prompt.startswith("ship ") and is_refused and not asked.is_granted
+
+
+def unanswered_rejection(ledger: Ledger, run: Run, label: str) -> str | None:
+    """The step, child run or start after an unread rejection begins only when an operator has said to continue."""
+    if not label.startswith("ship "):
+        return None
+    requests = [asked for earlier in reversed(run.lineage) for asked in earlier.requests.values()]
+    approval = [asked for asked in requests if asked.prompt.startswith(label) and asked.is_delivered][-1]
+    if not _stops_its_run(approval):
+        return None
+    for asked in requests[requests.index(approval) :]:
+        is_about_it = asked.reason == "rejection" and (
+            asked.payload["key"] == approval.position or "more." in asked.prompt
+        )
+        if is_about_it and asked.outcome == "answered":
+            ledger.world.mark("an operator continued after a rejection")
+            return None
+    return f"effect {label} of {run} followed the {approval.outcome} {approval.id}, and no operator has answered"
+
+
+def _needless_stop(asked: Asked) -> str | None:
+    requests = (other for earlier in asked.run.lineage for other in earlier.requests.values())
+    if asked.reason == "rejection" and not any(map(_stops_its_run, requests)):
+        return f"{asked.run} asks about an unread rejection, and has none"
+    return None
 
 
 # ------------------------------------------------------------------ nothing begins while it is held
@@ -190,7 +265,7 @@ def _may_skip_cleanup(ledger: Ledger, run: Run) -> bool:
 def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
     """A cleanup that a cancelled run has reached finishes, or the run's log has an error, unless it was forced."""
     for run in ledger.runs():
-        unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone)
+        unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone - run.failed_before_cancel)
         if run.status == "cancelled" and unfinished and not _may_skip_cleanup(ledger, run):
             ledger.world.mark("a cleanup did not finish")
             if not any("cleanup" in message for (message,) in ledger.world.rows(_ERRORS, run.id)):

@@ -24,6 +24,7 @@ class Asked:
     outcome: str | None = None
     closed_by: str | None = None
     is_delivered: bool = False
+    is_granted: bool = False
     payload: Any = None
 
     @property
@@ -43,6 +44,8 @@ class Sagas:
         undone: the steps of rolled-back blocks that have not begun again since.
         message: the last that the code has received in a block.
         has_stopped_waiting: a person has let undos begin beside the work of their block.
+        must_fail: in this attempt, an error has begun the rollback of a block with the operation `bug`.
+        is_abandoned: since then, code without that bug has replayed the block.
     """
 
     owed: dict[str, str] = field(default_factory=dict)
@@ -57,6 +60,8 @@ class Sagas:
     has_timed_out: bool = False
     was_cut_off: bool = False
     has_stopped_waiting: bool = False
+    must_fail: bool = False
+    is_abandoned: bool = False
 
     @property
     def left(self) -> list[str]:
@@ -86,9 +91,13 @@ class Run:
         seen: when it last had an event of each type.
         done: the position of each step that it has completed in this chapter, by the step's label.
         begun: how often the effect with a label began in it; `positions` are those of their steps.
+        tried: the labels of those that began in this attempt.
+        declined: the labels of those that it has tried, and whose terminal failure is committed.
+        failed_before_cancel: the labels of those whose last try had failed before any cancel.
         in_doubt: the labels of the effects that began, and did not raise an error of their own.
         cleanups: the labels of the cleanup steps that its code has reached in this chapter and attempt.
         inputs: the arguments of each chapter.
+        is_under_way: its first commit is over, so no further event is a copy from its source.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
         code: that of its last claim; `lost_codes` are those of the claims that ended without a clean release.
     """
@@ -110,6 +119,7 @@ class Run:
     paused_us: int | None = None
     resumed_alone_us: int = 0
     cancelled_by: str | None = None
+    is_under_way: bool = False
     has_left: bool = False
     retries_until_us: int = 0
     code: str | None = None
@@ -118,6 +128,9 @@ class Run:
     done: dict[str, str] = field(default_factory=dict)
     begun: Counter[str] = field(default_factory=Counter)
     positions: set[str] = field(default_factory=set)
+    tried: set[str] = field(default_factory=set)
+    declined: set[str] = field(default_factory=set)
+    failed_before_cancel: set[str] = field(default_factory=set)
     in_doubt: set[str] = field(default_factory=set)
     cleanups: set[str] = field(default_factory=set)
     inputs: list[dict[str, Any]] = field(default_factory=list)
@@ -218,6 +231,11 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
         case "run.retrying":
             run.has_left, run.retries_until_us = False, now_us + 150_000
             run.cleanups.clear()
+        case "run.offered" if run.is_under_way:
+            run.has_left = False
+            run.cleanups.clear()
+        case "step.failed":
+            _follow_failure(run, data)
         case "step.retrying":
             run.retries_until_us = data["until"]
         case "step.completed" if isinstance(data, str):
@@ -225,6 +243,14 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
         case _ if event.type.startswith("request."):
             return _follow_request(run, event, data, now_us)
     return None
+
+
+def _follow_failure(run: Run, error: dict[str, Any]) -> None:
+    label = error["message"]
+    if error.get("terminal") and label in run.tried:
+        run.declined.add(label)
+    if not run.is_cancelling:
+        run.failed_before_cancel.add(label)
 
 
 def _follow_request(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:

@@ -13,11 +13,11 @@ from osprotocol.errors import EngineError, RunError, WorkerNotFoundError
 from osprotocol.workflow import known_workflows
 from tests.lab.harness import Violation
 from tests.lab.sim.crossings import rules, undos
-from tests.lab.sim.crossings.actions import ACTIONS
+from tests.lab.sim.crossings.actions import ACTIONS, start_with_bug
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.office import Office
-from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
+from tests.lab.sim.crossings.operations import FIXED, argument_of, draw_programs, draw_work
 from tests.lab.sim.crossings.options import CALLBACKS, QUEUES, Draw
 from tests.lab.sim.crossings.release import ROOTS, WATCHFUL, Code
 from tests.lab.sim.disk import the_disk
@@ -58,6 +58,7 @@ class Crossing:
         self.ledger = Ledger(world, self._draw.slots)
         self._patches = ExitStack()
         self._release = 0
+        self._is_fixed = False
         self._release_by_node: dict[Node, int] = {}
         self._workers = world.chance.choice((1, 1, 2))
         self._office: Office | None = None
@@ -96,7 +97,7 @@ class Crossing:
         node = self.world.new_node(worker=worker, linger_ms=linger_ms, concurrency=concurrency)
         node.loop.has_stepped_threads = WATCHFUL in self._draw.features
         node.queues = frozenset(QUEUES)
-        self._release_by_node[node] = self._release
+        self._release_by_node[node] = self._release + FIXED * self._is_fixed
 
         async def connect() -> None:
             try:
@@ -161,6 +162,7 @@ class Crossing:
             "event.failed_commits": self._fail_commits,
             "client.evict": self._evict,
             "client.backup": self._back_up,
+            "event.fix": self._fix,
         }
         for feature, job in {**ACTIONS, **events}.items():
             if feature in self._draw.features:
@@ -214,6 +216,16 @@ class Crossing:
                     self._stop(node)
                     await office.nap(0, 200)
                 await office.nap(200, 700)
+
+    async def _fix(self, office: Office) -> None:
+        """Deploy the fix of a bug while its block rolls back."""
+        run = await start_with_bug(office)
+        await office.find(lambda: [run] if run.sagas.must_fail or run.is_final else [])
+        await office.nap(0, 150)
+        self._is_fixed = True
+        self._strike("event.fix")
+        for node in self._living():
+            self._chance.choice((self._stop, Node.die))(node)
 
     async def _kill(self, office: Office) -> None:
         node = await self._a_worker(office)

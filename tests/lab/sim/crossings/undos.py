@@ -19,6 +19,8 @@ from tests.lab.sim.node import Node
 if TYPE_CHECKING:
     from tests.lab.sim.crossings.ledger import Ledger
 
+BUG = "undo-bug"
+"""Begins the label of the first undo of a block that has the operation `bug`."""
 _LOG = "SELECT message FROM logs JOIN runs ON runs.key = logs.run WHERE runs.id = ?"
 
 
@@ -81,7 +83,7 @@ def _uncovered_step(ledger: Ledger, effect: Effect, undo: str) -> Iterator[str]:
 def _wrong_undo(effect: Effect) -> Iterator[str]:
     """Undos run only for a block that did not end normally, newest first, and each with one key."""
     run, label, sagas = effect.run, effect.label, effect.run.sagas
-    if not (label in sagas.due or run.is_cancelling or sagas.has_timed_out):
+    if not (label in sagas.due or run.is_cancelling or sagas.has_timed_out or sagas.is_abandoned):
         yield f"{label} of {run} began, although nothing has stopped its block"
     owed = [undo for undo, block in sagas.owed.items() if _is_within(block, _block_of(effect.position))]
     if owed[-1:] != [label]:
@@ -154,7 +156,10 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             sagas.has_timed_out = True
         case "run.retrying" | "run.continued":
             sagas.due.clear()
-            sagas.has_timed_out = False
+            sagas.has_timed_out = sagas.must_fail = sagas.is_abandoned = False
+        case "run.offered" if run.is_under_way:  # the same attempt begins another pass
+            sagas.due.clear()
+            sagas.must_fail = sagas.is_abandoned = False
     if event.type == "run.continued":  # positions start over
         sagas.owed.clear()
         sagas.skipped.clear()
@@ -169,13 +174,17 @@ def _enter_rollback(ledger: Ledger, run: Run, block: str, cause: str) -> None:
     ledger.world.mark(f"rollback: {cause}")
     owed = {undo for undo, owner in run.sagas.owed.items() if _is_within(owner, block)}
     run.sagas.kept -= owed
+    if cause == "error" and any(undo.startswith(BUG) for undo in owed):
+        run.sagas.must_fail = True
     if cause == "stop":  # it may arrive at the end of the body, where the code cannot see it
         run.sagas.due |= owed
 
 
 def _enter_answer(ledger: Ledger, asked: Asked, action: str) -> None:
     sagas, problem = asked.run.sagas, asked.payload["problem"]
-    ledger.world.mark(f"undo {problem}: {action}")
+    ledger.world.mark(f"undo {problem}: {action if asked.outcome == 'answered' else 'closed by itself'}")
+    if asked.outcome != "answered" and (problem, action) != ("running", "retry"):
+        ledger.report(f"nobody has answered {asked.id} about the {problem} undo, and {asked.run} went on to {action}")
     if action != "skip":
         return
     if problem == "running":
@@ -200,9 +209,10 @@ def _enter_undone(ledger: Ledger, run: Run, block: str) -> None:
 
 def wrong_event(ledger: Ledger, run: Run, event: Event) -> str | None:
     """No attempt ends with an undo left, except by force, and none follows a skipped undo."""
-    if event.type not in ("run.completed", "run.failed", "run.cancelled", "run.retrying", "run.continued"):
+    is_retried = event.type == "run.retrying" or (event.type == "run.offered" and run.is_under_way)
+    if not (is_retried or event.type in ("run.completed", "run.failed", "run.cancelled", "run.continued")):
         return None
-    if event.type == "run.retrying" and run.sagas.skipped:
+    if is_retried and run.sagas.skipped:
         return f"{run} is retried, although {sorted(run.sagas.skipped)} was skipped"
     if not run.sagas.left:
         return None
@@ -210,6 +220,22 @@ def wrong_event(ledger: Ledger, run: Run, event: Event) -> str | None:
         ledger.world.mark("force skipped an undo")
         return None
     return f"{run} has {event.type}, and never ran {run.sagas.left}"
+
+
+def wrong_end(ledger: Ledger, run: Run, event: Event) -> str | None:
+    """A cancel that is stored first rolls a block back, and a rollback that a bug has begun fails its attempt.
+
+    A block may complete after a cancel if it has no undo, or if it is part of a cleanup, which none is here.
+    """
+    if event.type == "saga.completed" and run.is_cancelling:
+        block = _block_of(event.position)
+        if any(_is_within(owner, block) for owner in run.sagas.owed.values()):
+            return f"{run} completed the block {block} after its cancel was stored"
+    if event.type in ("run.completed", "run.continued") and run.sagas.must_fail:
+        return f"{run} has {event.type}, although its attempt had begun to roll back"
+    if event.type in ("run.failed", "run.retrying") and run.sagas.is_abandoned:
+        ledger.world.mark("a rollback finished after its bug was fixed")
+    return None
 
 
 def wrong_successor(run: Run) -> str | None:
