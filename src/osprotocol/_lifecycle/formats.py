@@ -19,12 +19,10 @@ Also the tool calls that `run_graph` hands over to `Durable`, which 0.4.0 would 
 """
 SAGAS: Final = 5
 """The blocks of `ctx.saga`, whose undos an older worker would not run."""
-RESOLVED_CLAUSES: Final = 6
-"""The cleanup of a stopped branch behind an `except` clause that 0.5.0 would judge by its spelling.
-
-Also the error of a tool that has waited for other tools, which 0.5.0 would raise before their results.
-"""
-NEWEST_FORMAT: Final = RESOLVED_CLAUSES
+FINISHED_WORK: Final = 6
+"""Work that 0.5.0 would skip or cut off: a cleanup behind an `except` clause that it judges by its spelling, and the
+tools for which another tool's error has waited."""
+NEWEST_FORMAT: Final = FINISHED_WORK
 
 
 def tried_field(format: int) -> str:

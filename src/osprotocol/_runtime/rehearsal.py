@@ -23,6 +23,7 @@ from osprotocol._runtime.operations.context import execute
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._runtime.signals import ChapterEnded
+from osprotocol.errors import ApprovalRejectedError
 from osprotocol.workflow import Workflow
 
 _PASSES = 64
@@ -114,7 +115,8 @@ class ReplayCheck(Attempt):
         how = "it returned" if error is None else f"it raised {summary_of(error)}"
         if self.cancellation.is_delivered or self.stop_if_unclaimed(how) or (error and self.stop_before_failure()):
             return
-        if error is not None and not causes_of(error):
+        is_cancel = isinstance(error, ApprovalRejectedError)
+        if error is not None and not is_cancel and not causes_of(error):
             # Not for a failure in the journal: such a run fails with the old code as well.
             self.problem = f"It would fail: {how}"
 

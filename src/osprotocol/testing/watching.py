@@ -150,10 +150,10 @@ class Watched(Placed):
         self.run = runs[state.id] = f"{above}@{self.history.chapter}"
         super().start(code)
 
-    def stop_for_mismatch(self, difference: Difference) -> None:
+    def _stop_for(self, difference: Difference) -> None:
         """Note where code and journal disagree."""
         self._notes.mismatch = self._notes.mismatch or f"{self.place_at(difference.key)}: {difference.text}"
-        super().stop_for_mismatch(difference)
+        super()._stop_for(difference)
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Note how the code has ended, if it was not told to."""

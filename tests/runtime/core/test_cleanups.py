@@ -332,6 +332,13 @@ async def refunds_after_a_sleep(ctx):
         await ctx.step(note, "refund")
 
 
+async def refunds_on_the_same_line(ctx):
+    try:
+        await ctx.step(broken)
+    except StepFailedError:
+        return await ctx.sleep(3600), await ctx.step(note, "refund")
+
+
 async def refunds_if_approved(ctx):
     try:
         await ctx.step(broken)
@@ -398,6 +405,7 @@ async def only_sleep(ctx):
 
 DROPPED = {
     "sleep": refunds_after_a_sleep,
+    "one line": refunds_on_the_same_line,
     "approval": refunds_if_approved,
     "loop": polls,
     "helper": after_failure(sleep_and_refund),

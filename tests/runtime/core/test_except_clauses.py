@@ -14,7 +14,7 @@ import pytest
 import osprotocol
 from osprotocol import testing
 from osprotocol._lifecycle import decide
-from osprotocol._lifecycle.formats import RESOLVED_CLAUSES, SAGAS
+from osprotocol._lifecycle.formats import FINISHED_WORK, SAGAS
 from osprotocol._runtime.core import groups
 from osprotocol._runtime.core.cleanup import has_cleanup
 from osprotocol.errors import StepFailedError
@@ -192,7 +192,7 @@ async def test_a_retry_replays_a_resolved_stop_as_it_happened(client, clause):
 async def test_only_a_stop_that_older_workers_would_misread_keeps_them_away(client, clause, is_raised):
     run = await lose(client, loser_with(clause))
     formats = [event.data["format"] async for event in run.events() if event.type == "run.format-raised"]
-    assert (RESOLVED_CLAUSES in formats) == is_raised
+    assert (FINISHED_WORK in formats) == is_raised
 
 
 MOVED_PROGRAM = """

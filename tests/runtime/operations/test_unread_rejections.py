@@ -160,6 +160,7 @@ async def test_the_question_and_the_log_name_the_line_and_the_fix(client, code, 
         assert place_of(code, text) in message
         assert ".approved" in message
     assert len(await warnings_of(client, run)) == 1
+    assert "'Pay?'" in (await question(client, run)).prompt
 
 
 @connected
@@ -228,6 +229,33 @@ async def test_a_dropped_expiry_only_warns(client):
     run = await expired(client, bare)
     [warning] = await warnings_of(client, run)
     assert (run.status, done, "has expired" in warning) == ("completed", ["paid"], True)
+
+
+async def ask(ctx):
+    return await ctx.wait_for_approval("Pay?")
+
+
+DROPPED_LATER = {
+    "helper": ask,
+    "gather": lambda ctx: ctx.gather(ctx.wait_for_approval("Pay?")),
+    "race": lambda ctx: ctx.first(ask(ctx), wait(ctx)),
+    "host": lambda ctx: ctx.host(ask(ctx)),
+}
+
+
+@pytest.mark.parametrize("how", DROPPED_LATER)
+@pytest.mark.parametrize("is_dropped", [True, False])
+@connected
+async def test_a_rejection_that_a_caller_drops_only_warns(client, how, is_dropped):
+    async def code(ctx):
+        if is_dropped:
+            await DROPPED_LATER[how](ctx)
+        else:
+            _ = await DROPPED_LATER[how](ctx)
+        await ctx.step(note, "answered")
+
+    run = await rejected(client, code)
+    assert (run.status, len(await warnings_of(client, run))) == ("completed", is_dropped)
 
 
 async def ends_after_dropping(ctx):

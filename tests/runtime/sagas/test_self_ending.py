@@ -11,6 +11,7 @@ from osprotocol import Retry, step, testing
 from osprotocol._lifecycle import decide
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._runtime.operations import abandoned_threads
+from osprotocol._runtime.operations.sagas.abandoned import AbandonedBlocks
 from osprotocol.errors import StepFailedError, TerminalError
 from tests.runtime.connected import connected
 from tests.runtime.sagas.effects import (
@@ -304,20 +305,25 @@ async def test_it_survives_a_crash_between_two_of_those_rollbacks(client):
         assert (await (await heir.get(run.id)).wait(), done[-1], done.count("refund")) == ("failed", "outer", 1)
 
 
+@pytest.mark.parametrize("around", [lambda code: code, order], ids=["alone", "nested"])
 @connected
-async def test_it_finishes_if_the_deploy_has_killed_the_undo(client):
-    run = await start(client, order(buggy, (held, "refund")))
+async def test_it_finishes_if_the_deploy_has_killed_the_undo(client, around):
+    run = await start(client, around(order(buggy, (held, "refund"))))
     await client.crash()
     gate("refund").set()
-
-    async def fixed(ctx):
-        await order(deliver, (held, "refund"))(ctx)
-
-    deploy(fixed, version="2")
+    deploy(around(order(deliver, (held, "refund"))), version="2")
     async with testing.connect(beside=client) as heir:
         again = await heir.get(run.id)
         await heir.clock.settle()
         assert ((await again.refresh()).status, done[-1]) == ("failed", "refund")
+
+
+@connected
+async def test_nobody_is_asked_if_the_old_code_is_gone_just_after_the_run_was_left_to_it(client, monkeypatch):
+    is_elsewhere = iter([True])
+    monkeypatch.setattr(AbandonedBlocks, "has_author_elsewhere", lambda *_: next(is_elsewhere, False))
+    async with after_deploy(client, order(buggy), order(deliver)) as run:
+        assert (run.status, done, list(is_elsewhere)) == ("failed", ["refund"], [])
 
 
 @connected

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.formats import RESOLVED_CLAUSES
+from osprotocol._lifecycle.formats import FINISHED_WORK
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
@@ -29,7 +29,7 @@ def wake_after_upgrade(transaction: Transaction) -> None:
     """Wake the rollbacks that a worker of 0.5.0 has parked. It waited for the answer, even if the work had ended."""
 
     def has_old_claim(run: int) -> bool:
-        return bool(decode(scalar(transaction.rows("last_claim", run), "{}")).get("format", 0) < RESOLVED_CLAUSES)
+        return bool(decode(scalar(transaction.rows("last_claim", run), "{}")).get("format", 0) < FINISHED_WORK)
 
     _wake(transaction, has_old_claim)
 

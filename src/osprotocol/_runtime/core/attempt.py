@@ -42,7 +42,7 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.interruptions import EXCUSED, Crash
-from osprotocol._runtime.replay.records import Previous
+from osprotocol._runtime.replay.records import Previous, Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.stored.events import CANCEL
 from osprotocol._runtime.stored.markers import Cleanup, OldCode
@@ -129,8 +129,11 @@ class Sagas(Protocol):
     def replay_halt(self) -> bool:
         """If halted code will not get to the next record, start its rollback or pass over it, and return True."""
 
+    def can_abandon(self, position: str) -> bool:
+        """Return whether a position is in a block whose recorded rollback can finish without its code."""
+
     def abandon_around(self, position: str) -> bool:
-        """If a position is in a block whose recorded rollback needs its code no more, halt that and return True."""
+        """Halt that code, unless another worker has the code that began the rollback. Return whether it is halted."""
 
     async def close_leftovers(self, root: Branch) -> None: ...
 
@@ -411,10 +414,9 @@ class Attempt:
                     self._on_stuck()
 
     def _on_stuck(self) -> None:
-        """Stop a run whose code does not get to the next record, unless a rollback can continue without that code."""
         missing = self.cursor.expected
-        if self.sagas is None or missing is None or not self.sagas.abandon_around(missing.position):
-            self.stop_if_unclaimed("it is waiting for something else")
+        assert missing is not None
+        self._stop_or_abandon(self._unclaimed(missing, "it is waiting for something else"), missing.position)
 
     def _handle_new_cancel(self) -> None:
         """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
@@ -464,15 +466,18 @@ class Attempt:
 
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree, unless that code no longer matters."""
-        if difference.may_replace or not self._abandons_caller():
+        branch = self.scheduler.branch_here()
+        is_calling = branch is not None and branch.wait is None  # and has not merely suspended last
+        if branch is not None and is_calling and not (branch.rolls_back or difference.may_replace):
+            self._stop_or_abandon(difference, branch.position)
+        else:
             self._stop_for(difference)
 
-    def _abandons_caller(self) -> bool:
-        branch = self.scheduler.branch_here()
-        if self.sagas is None or branch is None:
-            return False
-        is_calling = branch.wait is None and not branch.rolls_back  # and has not merely suspended last
-        return is_calling and self.sagas.abandon_around(branch.position)
+    def _stop_or_abandon(self, difference: Difference, position: str) -> None:
+        if self.sagas is None or not self.sagas.can_abandon(position):
+            self._stop_for(difference)
+        elif not self.sagas.abandon_around(position):
+            self._stop_for(difference._replace(may_replace=True))  # nobody is asked, even if that worker is gone by now
 
     def _stop_for(self, difference: Difference) -> None:
         self.gate.hold("mismatch")
@@ -522,5 +527,8 @@ class Attempt:
     def stop_if_unclaimed(self, how: str) -> bool:
         """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
         if (missing := self.cursor.expected) is not None:
-            self.stop_for_mismatch(not_claimed(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing)))
+            self.stop_for_mismatch(self._unclaimed(missing, how))
         return missing is not None
+
+    def _unclaimed(self, missing: Recorded, how: str) -> Difference:
+        return not_claimed(missing, how)._replace(edit=self.matcher.hosted_edit_of(missing))

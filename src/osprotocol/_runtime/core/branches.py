@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
+from types import FrameType
 from typing import Any, Protocol
 from weakref import WeakSet
 
 from osprotocol._runtime.call_sites import Call
 from osprotocol._runtime.core.claim import Claim, StepRef
+from osprotocol._runtime.core.cleanup import application_frames, frames_of, frames_of_branch, frames_of_workflow
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import Twin
@@ -379,6 +381,23 @@ class Branch:
         while branch is not None and branch.group is not None and not (branch.cancelled_at or branch.is_shielded):
             yield branch.group
             branch = branch.parent
+
+
+def stack_of(branch: Branch | None) -> list[FrameType]:
+    """Return the frames of all code that waits for a branch's operation, from the outermost."""
+    stack: list[FrameType] = []
+    while branch is not None:
+        stack[:0] = _own_frames(branch)
+        branch = branch.parent
+    return stack
+
+
+def _own_frames(branch: Branch) -> Iterable[FrameType]:
+    if branch.calling_task is not None:
+        return application_frames(branch.calling_task)
+    if branch.coroutine is not None and branch.coroutine.cr_running:
+        return reversed(list(frames_of_branch()))
+    return frames_of_workflow(branch.coroutine) if branch.parent is None else frames_of(branch.code)
 
 
 def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:

@@ -24,6 +24,12 @@ def instructions_from(code: CodeType, offset: int) -> list[dis.Instruction]:
     return [instruction for instruction in instructions_of(code) if instruction.offset >= offset]
 
 
+def last_before(code: CodeType, offset: int, opname: str) -> dis.Instruction | None:
+    """Return the last instruction of a kind that stands at or before an offset, if there is one."""
+    earlier = (instruction for instruction in reversed(instructions_of(code)) if instruction.offset <= offset)
+    return next((instruction for instruction in earlier if instruction.opname == opname), None)
+
+
 def line_of(instruction: dis.Instruction) -> int | None:
     """Return the source line of an instruction; None if the compiler has added the instruction."""
     return instruction.positions.lineno if instruction.positions else None

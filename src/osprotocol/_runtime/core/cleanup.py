@@ -13,7 +13,7 @@ from types import AsyncGeneratorType, CellType, CoroutineType, FrameType, Genera
 from typing import Any
 
 from osprotocol._foundation.packages import is_infrastructure, module_of
-from osprotocol._runtime.core.bytecode import line_of, reachable_after
+from osprotocol._runtime.core.bytecode import last_before, line_of, reachable_after
 from osprotocol._runtime.core.handlers import finally_blocks, handlers_in, unwinding_at
 from osprotocol.context import Context
 
@@ -147,12 +147,14 @@ def has_more_to_handle(frame: FrameType, called: Sequence[FrameType]) -> bool:
 
 
 def _awaits_again(frame: FrameType, within: Container[int]) -> bool:
-    """Return whether a suspended frame can reach an await on another line, which a cancel would skip."""
-    ignored_lines = {frame.f_lineno}.union(*(block.awaits for block in finally_blocks(frame.f_code)))
+    """Return whether a suspended frame can reach another await, which a cancel would skip."""
+    code = frame.f_code
+    current = last_before(code, frame.f_lasti, "GET_AWAITABLE")
+    lines_of_finally = {line for block in finally_blocks(code) for line in block.awaits}
     return any(
         instruction.opname == "GET_AWAITABLE" and instruction.arg != _OF_AEXIT
-        for instruction in reachable_after(frame.f_code, frame.f_lasti, within)
-        if line_of(instruction) not in ignored_lines
+        for instruction in reachable_after(code, frame.f_lasti, within)
+        if instruction != current and line_of(instruction) not in lines_of_finally
     )
 
 

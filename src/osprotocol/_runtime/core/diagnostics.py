@@ -24,7 +24,7 @@ class UnreadRejection(NamedTuple):
     """An approval that was not granted, and that the code has dropped or taken for true.
 
     Attributes:
-        position: of the approval.
+        position, description: of the approval.
         ignored_at: the position of the branch when it did that.
         warning: says so, with the line and the fix.
         stops: an operator decides before the next effect. Otherwise, the code may well be right.
@@ -32,6 +32,7 @@ class UnreadRejection(NamedTuple):
     """
 
     position: str
+    description: str
     ignored_at: str
     warning: str
     stops: bool

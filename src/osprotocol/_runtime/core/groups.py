@@ -7,7 +7,7 @@ from collections.abc import Coroutine, Iterable
 from functools import partial
 from typing import Any
 
-from osprotocol._lifecycle.formats import RESOLVED_CLAUSES, STABLE_REPLAY, STOPPED_WORK
+from osprotocol._lifecycle.formats import FINISHED_WORK, STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
@@ -53,7 +53,7 @@ def _judge_stop(attempt: Attempt, branch: Branch) -> tuple[bool, bool]:
     spelled = _read_blocks(branch, by_spelling=True)
     if resolved == spelled or attempt.claim.is_over or _is_spelled_in_journal(attempt, branch.position):
         return spelled
-    attempt.out.require_format(RESOLVED_CLAUSES)
+    attempt.out.require_format(FINISHED_WORK)
     attempt.journal.mark(branch.position, ResolvedClauses())  # the records that a retry inherits have no format
     return resolved
 
@@ -70,7 +70,7 @@ def _is_spelled_in_journal(attempt: Attempt, position: str) -> bool:
     """Return whether a release up to 0.5.0 has recorded the stop of the operation at a position."""
     history, cause = attempt.history, attempt.cursor.last_delivered
     is_replayed = not attempt.journal.has_new_outcome and history.has_passed(position)
-    has_new_cause = cause is not None and cause.format >= RESOLVED_CLAUSES
+    has_new_cause = cause is not None and cause.format >= FINISHED_WORK
     return is_replayed and not has_new_cause and not history.markers.has(position, ResolvedClauses())
 
 

@@ -5,15 +5,12 @@ The journal needs no record of that: it has the block's steps, and then the deli
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterator
 from types import FrameType
 
-from osprotocol._runtime.core.branches import Branch, Join, RollbackWait, StopWait
+from osprotocol._runtime.core.branches import Branch, Join, RollbackWait, StopWait, stack_of
 from osprotocol._runtime.core.cleanup import (
     application_frames,
-    frames_of,
-    frames_of_branch,
-    frames_of_workflow,
     has_more_to_handle,
     is_in_cancel_handler,
     is_in_cleanup,
@@ -37,7 +34,7 @@ class Shield:
         self._scheduler, self._history, self._clock = scheduler, history, clock
         self._children = children
         # Where the cancel found the code that it interrupts.
-        self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(_frames_around(branch))}
+        self._exposed = {branch.position for branch in _leaves(scheduler) if not is_in_cleanup(stack_of(branch))}
         self._unfinished: list[Branch] = []
 
     def covers(self, branch: Branch) -> bool:
@@ -46,7 +43,7 @@ class Shield:
             return True
         if branch.position in self._exposed or type(branch.wait) is StopWait:
             return False
-        frames = list(_frames_around(branch))
+        frames = stack_of(branch)
         # An error that leaves the block may enter a handler that the cancel would have entered.
         return is_in_cleanup(frames) or is_in_cancel_handler(frames)
 
@@ -97,12 +94,8 @@ def interrupted_cleanup(scheduler: Scheduler) -> str | None:
 
 
 def _stacks_of(branch: Branch) -> list[list[FrameType]]:
-    """Return the frames that wait for a suspended branch, from the outermost; for `ctx.host`, also of each task."""
-    stack: list[FrameType] = []
-    around: Branch | None = branch
-    while around is not None:
-        stack[:0] = _own_frames(around)
-        around = around.parent
+    """Return the stack of a branch; for a `ctx.host`, also with the frames of each task."""
+    stack = stack_of(branch)
     tasks = () if branch.hosted is None else branch.hosted.tasks
     return [stack, *([*stack, *application_frames(task)] for task in tasks)]
 
@@ -125,18 +118,3 @@ def _leaves(scheduler: Scheduler) -> list[Branch]:
     """Return the branches whose own operations a cancel interrupts."""
     branches = scheduler.branches.values()
     return [branch for branch in branches if type(branch.wait) not in (Join, RollbackWait) and not branch.rolls_back]
-
-
-def _frames_around(branch: Branch | None) -> Iterator[FrameType]:
-    """Yield the frames of all code that waits for a branch's operation."""
-    while branch is not None:
-        yield from _own_frames(branch)
-        branch = branch.parent
-
-
-def _own_frames(branch: Branch) -> Iterable[FrameType]:
-    if branch.calling_task is not None:
-        return application_frames(branch.calling_task)
-    if branch.coroutine is not None and branch.coroutine.cr_running:
-        return frames_of_branch()
-    return frames_of_workflow(branch.coroutine) if branch.parent is None else frames_of(branch.code)

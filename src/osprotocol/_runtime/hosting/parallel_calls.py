@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol, TypeVar
 
-from osprotocol._lifecycle.formats import RESOLVED_CLAUSES
+from osprotocol._lifecycle.formats import FINISHED_WORK
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.gate import QUIET_ROUNDS
@@ -255,5 +255,5 @@ def _is_cancelled_again(attempt: Attempt, hold: _Hold) -> bool:
 
 def _store(attempt: Attempt, record: StoredCall, stored: _Hold, hold: _Hold) -> None:
     if hold != stored and not attempt.claim.is_over:
-        attempt.out.require_format(RESOLVED_CLAUSES)
+        attempt.out.require_format(FINISHED_WORK)
         record.update(**{_HELD: hold._asdict()})

@@ -13,7 +13,7 @@ from types import CodeType, FrameType
 
 from osprotocol._definition.lambdas import codes_in
 from osprotocol._runtime.call_sites import Call
-from osprotocol._runtime.core.bytecode import instructions_from, instructions_of, line_of, reachable_after
+from osprotocol._runtime.core.bytecode import instructions_from, instructions_of, last_before, line_of, reachable_after
 
 _VERDICTS = frozenset(("approved", "outcome", "require"))
 _TESTS = ("TO_BOOL", "UNARY_NOT", "POP_JUMP")
@@ -44,6 +44,16 @@ def use_of_result(call: Call) -> Use:
         return Use.ONLY_TESTED
     is_stored_locally = consumer.opname in ("STORE_FAST", "STORE_FAST_LOAD_FAST")
     return Use.ONLY_TESTED if is_stored_locally and _is_only_tested(code, consumer) else Use.KEPT
+
+
+def is_dropped_by(stack: Sequence[FrameType]) -> bool:
+    """Return whether frames that await an operation only pass its result on to an `await` that is a statement."""
+    for frame in reversed(stack):
+        send = last_before(frame.f_code, frame.f_lasti, "SEND")
+        consumer = "" if send is None else _consumer_at(frame.f_code, send.argval).opname
+        if consumer != "RETURN_VALUE":
+            return consumer == "POP_TOP"
+    return False
 
 
 def _consumer_at(code: CodeType, offset: int) -> dis.Instruction:

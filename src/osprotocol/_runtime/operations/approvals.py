@@ -186,7 +186,7 @@ async def ask_approval(
     call = _ApprovalCall(attempt, branch, message, config, payload, edit)
     approval = _approval_in(await ask(branch, call), call)
     if not approval.approved:
-        observe(attempt, call.position, site, approval)
+        observe(attempt, branch, approval, call.description, site)
     return approval
 
 

@@ -18,10 +18,10 @@ from osprotocol._lifecycle.holds import REJECTION
 from osprotocol._lifecycle.positions import is_beside
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, StopWait
+from osprotocol._runtime.core.branches import Branch, StopWait, stack_of
 from osprotocol._runtime.core.diagnostics import UnreadRejection
 from osprotocol._runtime.failures import is_users_frame
-from osprotocol._runtime.operations.approval_uses import Use, reads_verdict_below, use_of_result
+from osprotocol._runtime.operations.approval_uses import Use, is_dropped_by, reads_verdict_below, use_of_result
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import QuestionedRejection
 from osprotocol._store.transaction import Operation, Transaction
@@ -30,7 +30,7 @@ from osprotocol.protocol._observers import is_unobserved, observer_by_id
 from osprotocol.protocol.request import Approval
 from osprotocol.workflow import OwnCode, running
 
-_ADVICE = "test `.approved`, or call `.require()`"
+_ADVICE = "test .approved, or call .require()"
 
 # ------------------------------------------------------------------- observing
 
@@ -39,24 +39,27 @@ class _Observers(set["_Observer"]):
     """Those of an attempt whose approvals have not been read."""
 
 
-def observe(attempt: Attempt, position: str, call: Call, approval: Approval) -> None:
-    """Observe what the code does with an approval that was not granted, which it has requested at `call`."""
-    observer = _Observer(attempt, position, approval, use_of_result(call))
+def observe(attempt: Attempt, branch: Branch, approval: Approval, description: str, site: Call) -> None:
+    """Observe what a branch does with the approval that it has requested at `site`, and that was not granted."""
+    observer = _Observer(attempt, branch.position, description, approval, use_of_result(site))
+    dropped = f"an approval {observer.verdict}, but the code at {location_of(site)} ignores the result"
     if observer.use is Use.DROPPED:
-        problem = f"the code at {location_of(call)} ignores the result of an approval that {observer.verdict}"
         # An approval with a timeout and no verdict to read is a way to wait for a person, or at most that long.
-        attempt.claim.warn_once(observer.note_unread(problem, stops=approval.outcome == "rejected").warning)
-    else:
-        attempt.local(_Observers).add(observer)
-        observer_by_id[id(approval)] = observer
+        attempt.claim.warn_once(observer.note_unread(dropped, stops=approval.outcome == "rejected").warning)
+        return
+    attempt.local(_Observers).add(observer)
+    observer_by_id[id(approval)] = observer
+    if is_dropped_by(stack_of(branch)):  # through a helper or a group, where any answer may do, as in a race
+        observer.note_unread(dropped, stops=False)
 
 
 class _Observer:
     """Observes one approval. What steps do with it does not count, since a replay does not execute them."""
 
-    def __init__(self, attempt: Attempt, position: str, approval: Approval, use: Use) -> None:
+    def __init__(self, attempt: Attempt, position: str, description: str, approval: Approval, use: Use) -> None:
         self._attempt = attempt
         self._position = position
+        self._description = description
         self._approval = approval
         self._is_tested = False
         self.use = use
@@ -67,7 +70,7 @@ class _Observer:
             return
         self._is_tested = True
         location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
-        problem = f"the code at {location} takes an approval that {self.verdict} for true, as every Approval is"
+        problem = f"an approval {self.verdict}, but the code at {location} only tests the object, which is always true"
         self.note_unread(problem, stops=self.use is Use.ONLY_TESTED or not reads_verdict_below(frame))
 
     def on_read(self) -> None:
@@ -82,6 +85,7 @@ class _Observer:
         branch = attempt.scheduler.branch_here()
         unread = UnreadRejection(
             position=self._position,
+            description=self._description,
             ignored_at=self._position if branch is None else branch.position,
             warning=f"{problem}; {_ADVICE}",
             stops=stops,
@@ -140,12 +144,14 @@ def _undecided(attempt: Attempt, unread: Sequence[UnreadRejection]) -> list[Unre
 def _ask(attempt: Attempt, undecided: Sequence[UnreadRejection], effect: str) -> None:
     """Open the request that holds the run, and note it at the position of each approval."""
     claim, is_in_cleanup = attempt.claim, attempt.cancellation.is_delivered
-    others = f" The same holds for {len(undecided) - 1} more." if len(undecided) > 1 else ""
+    first = undecided[0]
+    others = f", and to {len(undecided) - 1} more" if len(undecided) > 1 else ""
     prompt = (
-        f"The run was stopped before {effect}, because {undecided[0].warning}.{others} Cancel the run, or answer "
-        "'retry' to continue. Unless you have deployed such a fix by then, the run continues as if it were approved."
+        f"{first.warning[0].upper()}{first.warning[1:]}. This applies to {first.description} at position "
+        f"{first.position}{others}, so the run was stopped before {effect}. Cancel the run, or answer 'retry' to "
+        "continue. Unless you have deployed a fix by then, it continues as if the approval had been granted."
     )
-    payload = encode({"reason": REJECTION, "key": undecided[0].position})
+    payload = encode({"reason": REJECTION, "key": first.position})
 
     def open_request(transaction: Transaction) -> list[c.Entry]:
         if transaction.state(claim.key).cancel == "cancelling" and not is_in_cleanup:

@@ -83,10 +83,13 @@ class Answers:
 
     def _find(self, request: Request) -> _Answer | None:
         prompt, is_answered = request.prompt.lower(), (request.id, request.revision) in self._answered_revisions
+        is_rejection = is_about_rejection(request.kind, request.payload)
         for one in self._answers:
+            if is_rejection and one.value != "retry":
+                continue  # it is for the approval, whose question this request quotes
             if one.prompt is not None and one.prompt.lower() in prompt and not (one.is_reusable and is_answered):
                 return one
-        if is_about_undo(request.kind, request.payload) or is_about_rejection(request.kind, request.payload):
+        if is_about_undo(request.kind, request.payload) or is_rejection:
             return None  # an answer that was meant for the next input must not give up an undo, or override a rejection
         return next((one for one in self._answers if one.prompt is None), None)
 

@@ -53,10 +53,13 @@ class AbandonedBlocks:
         # After a rollback that the code has seen to its end, it may have handled the error and gone on.
         if recorded.rolled_back is not None and not attempt.history.markers.has(block.position, AbandonedSaga()):
             return False
-        if not has_all_undos(attempt, block):
-            return False
+        return has_all_undos(attempt, block)
+
+    def has_author_elsewhere(self, block: Block) -> bool:
+        """Return whether another worker has the code that began a rollback, and could also handle its error."""
+        attempt = self._attempt
         author = attempt.history.recorded[f"{block.rollback}1"].code
-        return author not in attempt.codes_elsewhere() - {attempt.claim.workflow.code}  # that can run its handlers too
+        return author in attempt.codes_elsewhere() - {attempt.claim.workflow.code}
 
     def covers(self, position: str) -> bool:
         """Return whether a position belongs to the code of such a block, and not to a rollback."""

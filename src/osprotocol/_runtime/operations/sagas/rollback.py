@@ -99,9 +99,11 @@ class Rollback(BranchGroup):
 
     async def _begin(self) -> None:
         position = self._branch.next_position()
-        if self._cause not in HALTING_CAUSES:  # a halt has recorded it
+        if self._cause in HALTING_CAUSES:
+            return  # the halt has recorded it
+        if not self._is_abandoned:  # otherwise no code has led here, which could differ from that of a lost worker
             check_recorded(self._attempt, position, OperationCall(SAGA, SAGA))
-            await self._conclude(self.first_record())
+        await self._conclude(self.first_record())
 
     async def _end(self) -> None:
         position = self._branch.next_position()

@@ -158,11 +158,17 @@ class Supervisor:
         self.roll_back(block, cause)
         return True
 
+    def can_abandon(self, position: str) -> bool:
+        if self._abandoned.covers(position):
+            return True
+        blocks = self._abandoned.find_around(position)
+        return bool(blocks) and blocks[-1].position not in self._rollbacks
+
     def abandon_around(self, position: str) -> bool:
         if self._abandoned.covers(position):
             return True
         blocks = self._abandoned.find_around(position)
-        if not blocks or blocks[-1].position in self._rollbacks:
+        if self._abandoned.has_author_elsewhere(blocks[-1]):
             return False
         self.halt("error")
         for block in blocks:
