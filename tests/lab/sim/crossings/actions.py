@@ -96,10 +96,14 @@ def _beside(office: Office, *branches: Work) -> Work:
 async def _provoke_outage(office: Office) -> None:
     """Start a run in which a step and its `finally` step fail once each, and have it retried."""
     chance, work = office.chance, _plain_step(office, failures=1, unlock_ms=5)
-    work["label"] = chance.choice((rules.OUTAGE, rules.OUTAGE, rules.DECLINED)) + work["label"]
+    failure = chance.choice((rules.OUTAGE, rules.OUTAGE, rules.DECLINED))
+    work["label"] = failure + work["label"]
     if chance.random() < 0.3:
         work = _beside(office, work, _plain_step(office))
-    program = Blocks(chance, chance.choice((0, 0, 0.5))).around([_plain_step(office), work, _plain_step(office)])
+    density = chance.choice((0, 0, 0.5))
+    if failure == rules.DECLINED:
+        density = 0  # a retry begins a block again, even if the failure of a cleanup has hidden a terminal one in it
+    program = Blocks(chance, density).around([_plain_step(office), work, _plain_step(office)])
     retry = Retry(attempts=chance.choice((0, 1, 1, 2)), delay_ms=chance.choice((0, 150)))
     await _retry_when_ended(office, await office.start("sim.part", program, {"retry": retry}, ["event.outage"]))
 

@@ -14,7 +14,7 @@ from osprotocol.errors import ChildFailedError, InputExpiredError
 from tests.lab.sim.crossings import undos
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.options import OPTIONS, Draw
-from tests.lab.sim.crossings.rules import OUTAGE, TASKS
+from tests.lab.sim.crossings.rules import FIXED, OUTAGE, TASKS
 from tests.lab.sim.crossings.runs import Sagas
 
 Work = dict[str, Any]
@@ -36,8 +36,6 @@ FINALLY = "code.finally"
 """Some operations are in a `try` whose `finally` has a step."""
 UNREAD = "code.unread_verdict"
 """The code drops some approvals, or only tests their truth."""
-FIXED = 2
-"""Added to the number of a release, it gives the same release without the operation `bug`."""
 _STEPS = ("retried", "once", "thread")
 _MAPPED = (*_STEPS, *TASKS, *3 * ["slow_thread"])
 

@@ -11,9 +11,9 @@ from typing import Any
 from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
 from osprotocol.errors import TerminalError
 from tests.lab.sim.crossings.ledger import Ledger
-from tests.lab.sim.crossings.operations import FIXED, Chapter, Work
+from tests.lab.sim.crossings.operations import Chapter, Work
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS, Draw
-from tests.lab.sim.crossings.rules import DECLINED, STOPPED, TASKS
+from tests.lab.sim.crossings.rules import DECLINED, FIXED, STOPPED, TASKS
 from tests.lab.sim.threads import SteppedThread
 
 ROOTS = ("sim.order", "sim.letter")

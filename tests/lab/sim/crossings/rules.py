@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 TASKS = ("sim.job", "sim.chore")
 STOPPED = "stopped before the end of "
 """Begins the result of a try that returns early."""
+FIXED = 2
+"""Added to the number of a release, it gives the same release without the operation `bug`."""
 OUTAGE = "outage-"
 """Begins the label of a step that fails once, as does the step in its `finally` block."""
 DECLINED = f"{OUTAGE}declined-"
@@ -64,6 +66,8 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         case "run.mismatched" if data["recorded"] == "a step that may have begun":
             if run.workflow in TASKS or all(one.lost_codes <= {run.code} for one in run.lineage):
                 return f"{run} stopped at {data['key']} for a lost claim, but is a task or has lost none of other code"
+        case "run.mismatched" if data["key"] != "1" and run.sagas.must_fail and int(data["code"]) > FIXED:
+            run.sagas.is_handed_back = True  # to a worker that still has the bug; nobody may be asked about that
         case "run.mismatched" if data["key"] != "1":  # releases differ only in their first step
             return f"{run} stopped at {data['key']} with unchanged code: {data['recorded']}, not {data['asked']}"
         case "step.completed" if str(data).startswith(STOPPED):
@@ -237,6 +241,8 @@ def blockers(ledger: Ledger, run: Run) -> list[tuple[Run, object]]:
 
 def _needless_question(ledger: Ledger, asked: Asked) -> str | None:
     run = asked.run
+    if asked.reason == "mismatch" and run.sagas.is_handed_back:
+        return f"{run} asks about a mismatch, although its rollback can finish with the fixed code"
     if asked.reason != "interrupted" or _may_have_begun(ledger, run):
         return None
     if any(asked.position in one.positions for one in run.lineage):

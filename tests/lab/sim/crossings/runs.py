@@ -46,6 +46,7 @@ class Sagas:
         has_stopped_waiting: a person has let undos begin beside the work of their block.
         must_fail: in this attempt, an error has begun the rollback of a block with the operation `bug`.
         is_abandoned: since then, code without that bug has replayed the block.
+        is_handed_back: that code has left the rollback to other code, and no worker has claimed the run since.
     """
 
     owed: dict[str, str] = field(default_factory=dict)
@@ -62,6 +63,7 @@ class Sagas:
     has_stopped_waiting: bool = False
     must_fail: bool = False
     is_abandoned: bool = False
+    is_handed_back: bool = False
 
     @property
     def left(self) -> list[str]:

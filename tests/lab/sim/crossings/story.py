@@ -17,7 +17,7 @@ from tests.lab.sim.crossings.actions import ACTIONS, start_with_bug
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.office import Office
-from tests.lab.sim.crossings.operations import FIXED, argument_of, draw_programs, draw_work
+from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
 from tests.lab.sim.crossings.options import CALLBACKS, QUEUES, Draw
 from tests.lab.sim.crossings.release import ROOTS, WATCHFUL, Code
 from tests.lab.sim.disk import the_disk
@@ -97,7 +97,7 @@ class Crossing:
         node = self.world.new_node(worker=worker, linger_ms=linger_ms, concurrency=concurrency)
         node.loop.has_stepped_threads = WATCHFUL in self._draw.features
         node.queues = frozenset(QUEUES)
-        self._release_by_node[node] = self._release + FIXED * self._is_fixed
+        self._release_by_node[node] = self._release + rules.FIXED * self._is_fixed
 
         async def connect() -> None:
             try:

@@ -152,6 +152,8 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             if run.origin == "fork":  # it has copies of the rollbacks, but not of their requests
                 sagas.owed = {name: block for name, block in sagas.owed.items() if name not in data["skipped"]}
                 sagas.skipped.update(data["skipped"])
+        case "run.claimed":
+            sagas.is_handed_back = False
         case "run.timed-out":
             sagas.has_timed_out = True
         case "run.retrying" | "run.continued":
