@@ -92,7 +92,10 @@ class Ledger(Watcher):
         self.report(rules.unanswered_rejection(self, run, label))
         if not node.was_evicted:  # it may not know yet that it has lost its runs
             self.report(rules.begun_while_held(self, node, run, label), rules.repeated(run, label, once=once))
-            self.report(rules.repeated_by_retry(self, run, label) if once else None, rules.repeated_decline(run, label))
+            self.report(
+                rules.repeated_by_retry(self, run, label) if once else None,
+                rules.repeated_decline(run, label, position),
+            )
             self.report(*undos.wrong_effect(self, effect, work), undos.unasked_repetition(effect) if once else None)
         self.report(rules.repeated_after_restore(self, run, label))
         run.begun[label] += 1

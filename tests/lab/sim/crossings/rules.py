@@ -128,9 +128,10 @@ def _untried_work(run: Run, error: dict[str, Any]) -> str | None:
     return None
 
 
-def repeated_decline(run: Run, label: str) -> str | None:
-    """Only a person repeats a step whose failure was terminal: in another run, or by an answer about an undo."""
-    is_answered = any(asked.reason == "undo" and label in asked.prompt for asked in run.requests.values())
+def repeated_decline(run: Run, label: str, position: str) -> str | None:
+    """Only a person repeats a step whose failure was terminal: in another run, or by an answer about that step."""
+    answered = (asked for asked in run.requests.values() if asked.kind == "attention" and asked.outcome == "answered")
+    is_answered = any(asked.position == position or asked.payload.get("step") == label for asked in answered)
     if label in run.declined and not is_answered:
         return f"effect {label} of {run} began again after its terminal failure"
     return None
