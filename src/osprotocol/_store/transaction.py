@@ -95,12 +95,26 @@ class Operation:
 
 
 class FunctionOperation(Operation):
-    """An operation made of a function and an optional callback for its outcome."""
+    """An operation made of a function and an optional callback for its outcome.
 
-    __slots__ = ("_done", "_function")
+    Args:
+        is_pure: the function changes nothing outside of the transaction, so it may get dry runs.
+    """
 
-    def __init__(self, function: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
-        self._function, self._done = function, done
+    __slots__ = ("_done", "_function", "_is_pure")
+
+    def __init__(
+        self,
+        function: Callable[[Transaction], Any],
+        done: Callable[[Operation], None] | None = None,
+        *,
+        is_pure: bool = False,
+    ) -> None:
+        self._function, self._done, self._is_pure = function, done, is_pure
+
+    @property
+    def sequence(self) -> object:
+        return self if self._is_pure else None
 
     def run(self, transaction: Transaction) -> Any:
         return self._function(transaction)

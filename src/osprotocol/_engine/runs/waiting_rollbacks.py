@@ -18,7 +18,7 @@ from osprotocol._values.json import decode
 def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
     """Wake the rollbacks that may wait for a thread of a worker that is gone."""
 
-    def has_its_thread(run: int) -> bool:
+    def has_its_thread(transaction: Transaction, run: int) -> bool:
         threads = read_journal(transaction.journal(run)).abandoned_threads.values()
         return any(decode(thread.value)["worker"] == worker for thread in threads)
 
@@ -28,16 +28,16 @@ def wake_after_loss_of(transaction: Transaction, worker: int) -> None:
 def wake_after_upgrade(transaction: Transaction) -> None:
     """Wake the rollbacks that a worker of 0.5.0 has parked. It waited for the answer, even if the work had ended."""
 
-    def has_old_claim(run: int) -> bool:
+    def has_old_claim(transaction: Transaction, run: int) -> bool:
         return bool(decode(scalar(transaction.rows("last_claim", run), "{}")).get("format", 0) < FINISHED_WORK)
 
     _wake(transaction, has_old_claim)
 
 
-def _wake(transaction: Transaction, is_affected: Callable[[int], bool]) -> None:
+def _wake(transaction: Transaction, is_affected: Callable[[Transaction, int], bool]) -> None:
     def wake(transaction: Transaction, run: int) -> None:
         with transaction.isolated(f"cannot continue the rollback of the run in row {run}"):
-            if is_affected(run):
+            if is_affected(transaction, run):
                 transaction.apply(run, c.WakeRollback())
 
     transaction.for_each(wake, list(dict.fromkeys(transaction.keys("asking_rollbacks"))))

@@ -131,7 +131,7 @@ class RunLogs:
                 self._on_stored()
 
         with suppress(EngineClosedError):  # an abandoned thread may log after the engine has closed
-            self._writer.put(FunctionOperation(write, written))
+            self._writer.put(FunctionOperation(write, written, is_pure=only_new))
 
 
 def _fields_text(fields: dict[str, Any]) -> str | None:
