@@ -11,7 +11,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from osprotocol import Context, Limit, Retry, around_step, current_step, on_start, step, task, workflow
+from osprotocol import Cancel, Context, Limit, Retry, around_step, current_step, on_start, step, task, workflow
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.restore import mark_as_backup
@@ -463,3 +463,99 @@ async def deploy(burst):
         await burst.each(lambda run: run.send("other"), runs)
         await burst.each(lambda run: run.send("go"), [run for run in runs if not run.status.is_final])
     await burst.finish(runs, "completed")
+
+
+@scenario("code.unread_verdict")
+async def unread_rejection(burst):
+    async def careless(ctx: Context, number: int) -> None:
+        await ctx.wait_for_approval("Go on?")
+        await ctx.step(echo, number)
+
+    flow = define(careless)
+    await burst.open()
+    runs = await burst.start(flow)
+    await burst.each(lambda run: run.reject(), runs)
+    await burst.finish(runs, "completed")
+
+
+@scenario("event.outage")
+async def failed_cleanup(burst):
+    async def closing(ctx: Context, number: int) -> None:
+        try:
+            await ctx.step(fail_once, f"work {number}")
+        finally:
+            await ctx.step(fail_once, f"close {number}")
+
+    async def fail_once(what: str) -> None:
+        if what not in failed:
+            failed.add(what)
+            raise ConnectionError("no answer")
+
+    flow, failed = define(closing, retry=Retry(attempts=1)), set()
+    await burst.open()
+    await burst.finish(await burst.start(flow), "completed")
+
+
+@scenario("event.cancel_at_end")
+async def cancel_after_saga(burst):
+    async def order(ctx: Context, number: int) -> None:
+        async with ctx.saga() as saga:
+            saga.undo(echo, number)
+            await ctx.step(echo, number)
+        await ctx.sleep(1_000)
+
+    flow = define(order)
+    await burst.open()
+    runs = await burst.start(flow)
+    await burst.each(lambda run: run.cancel(), runs)
+    await burst.finish(runs, "cancelled")
+
+
+@scenario("event.fix")
+async def fix_during_rollback(burst):
+    def release(has_bug):
+        async def order(ctx: Context, number: int) -> None:
+            async with ctx.saga() as saga:
+                saga.undo(refund, number)
+                await ctx.step(echo, number)
+                if has_bug:
+                    raise KeyError(number)
+
+        return define(order)
+
+    async def refund(number: int) -> None:
+        if number not in refused:
+            refused.add(number)
+            raise ConnectionError("no answer")
+
+    flow, refused = release(True), set()
+    await burst.open()
+    runs = await burst.start(flow)
+    await burst.worker.close()
+    release(False)
+    await burst.connect()
+    await burst.finish(runs, "failed")
+
+
+@scenario("event.slow_work")
+async def rollback_behind_slow_child(burst):
+    async def lingering(ctx: Context) -> None:
+        try:
+            await ctx.sleep(10_000)
+        finally:
+            await ctx.sleep(150)
+
+    async def order(ctx: Context, number: int) -> None:
+        async with ctx.saga() as saga:
+            saga.undo(echo, number)
+            await ctx.run(child)
+
+    child = define(lingering, cancel=Cancel(graceful_timeout_ms=500_000))
+    flow = define(order, cancel=Cancel(graceful_timeout_ms=5_000))
+    client = await burst.open()
+    runs = await burst.start(flow)
+    await burst.each(lambda run: run.cancel(), runs)
+    for _ in range(3):
+        await burst.pass_time(20)
+    assert len([request async for request in client.requests()]) == burst.size
+    await burst.finish(runs, "cancelled", answers=False)
