@@ -59,7 +59,7 @@ BUGS = (
         "_engine/runs/reapproval.py",
         "            if not self._must_ask(one):\n",
         '            if one.kind == "child" or not self._must_ask(one):\n',
-        _CROSSINGS,
+        Cases("simulation", 99, 700),  # few worlds fork a run between its child's approval and the payment
         r"made payment \d+ on \d+ approvals",
     ),
     Bug(
