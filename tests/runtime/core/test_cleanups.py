@@ -32,7 +32,7 @@ async def note(what: str) -> None:  # `settle` would not wait for a thread on a 
 
 
 @task(name="cleanups.note")
-def note_task(what: str) -> None:
+async def note_task(what: str) -> None:
     done.append(what)
 
 
@@ -47,12 +47,12 @@ async def held(what: str) -> None:
 
 
 @step
-def broken() -> None:
+async def broken() -> None:
     raise ConnectionError("the bank is down")
 
 
 @step(retry=100)
-def later(what: str, seconds: int, times: int = 1) -> None:
+async def later(what: str, seconds: int, times: int = 1) -> None:
     if current_step().attempt <= times:
         raise RetryLater(seconds)
     done.append(what)
