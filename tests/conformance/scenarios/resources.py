@@ -1,5 +1,6 @@
 """Section 2: what steps use of their application: a transaction in its database, and what a lifespan has opened."""
 
+import sqlite3
 import threading
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -20,8 +21,17 @@ async def a_transactional_step_writes_once_although_its_result_was_not_journaled
     from sqlalchemy.orm import sessionmaker
 
     has_committed, has_crashed = threading.Event(), threading.Event()
+    open_connections: set[sqlite3.Connection] = set()
+
+    class Connection(sqlite3.Connection):
+        def close(self) -> None:
+            super().close()
+            open_connections.discard(self)
+
     with TemporaryDirectory() as folder:
-        engine = create_engine(f"sqlite:///{Path(folder, 'app.db')}", poolclass=NullPool)
+        url = f"sqlite:///{Path(folder, 'app.db')}"
+        engine = create_engine(url, poolclass=NullPool, connect_args={"factory": Connection})
+        event.listen(engine, "connect", lambda connection, _: open_connections.add(connection))
 
         @step(transaction=sessionmaker(engine))
         def book() -> int:
@@ -42,6 +52,7 @@ async def a_transactional_step_writes_once_although_its_result_was_not_journaled
             assert await h.result(await h.again(run)) == 7
         finally:
             has_crashed.set()
+        await h.until(lambda: not open_connections)  # Windows cannot delete a file that the first thread still holds
     assert h.ledger == ["book"]
 
 
