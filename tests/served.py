@@ -12,6 +12,7 @@ from osprotocol._lifecycle.votes import identity
 from osprotocol.client import Client
 from osprotocol.server.app import create_app
 from osprotocol.server.auth.permissions import Role
+from osprotocol.server.http.proactor import is_proactor
 from osprotocol.server.serve import stop_accepting
 from osprotocol.server.settings import ServerSettings
 from tests.services.opening import services_of
@@ -20,6 +21,23 @@ HOST = "127.0.0.1"
 # A handler notices that its connection is gone, or ends by itself.
 _PATIENCE_S = 1.0
 EVERY_ROLE = tuple(role.value for role in Role)
+
+
+async def _close_between_accepts(servers: list[asyncio.Server]) -> None:
+    """Close servers from a timer, which the loop runs after it has handled every accept that has completed.
+
+    A task would run before that, and asyncio leaks a connection whose server has closed in between.
+    """
+    loop = asyncio.get_running_loop()
+    closed = asyncio.Event()
+
+    def close() -> None:
+        for server in servers:
+            server.close()
+        closed.set()
+
+    loop.call_later(0, close)
+    await closed.wait()
 
 
 class Served:
@@ -87,6 +105,8 @@ class Served:
     async def close(self) -> None:
         """Stop at once, as if the process had ended: streams are cut, requests under way get no answer."""
         state = self._server.server_state
+        if is_proactor():  # it accepts until the server is closed
+            await _close_between_accepts(self._server.servers)
         await stop_accepting(self._server.servers)
         for server in self._server.servers:
             server.close()

@@ -7,7 +7,7 @@ import errno
 import logging
 import socket
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, cast
@@ -95,8 +95,7 @@ async def stop_accepting(servers: Sequence[asyncio.Server]) -> None:
     loop = asyncio.get_running_loop()
     for server in servers:
         for listening in server.sockets:
-            with suppress(NotImplementedError):  # a proactor takes a connection and looks at it in one turn
-                loop.remove_reader(listening.fileno())
+            loop.remove_reader(listening.fileno())
     for _ in range(_TURNS):
         await asyncio.sleep(0)
 
