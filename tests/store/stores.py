@@ -15,7 +15,8 @@ from osprotocol._foundation.clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._sqlite.store import Store
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import FunctionOperation, Transaction, checksum
+from osprotocol._store.rows import checksum
+from osprotocol._store.transaction import FunctionOperation, Transaction
 from tests.lifecycle.situations import Story, start_command
 from tests.patience import PATIENCE_S
 

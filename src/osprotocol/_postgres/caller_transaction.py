@@ -23,7 +23,7 @@ from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, 
 from osprotocol._postgres.caller_commits import CallerCommits
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import checksum
+from osprotocol._store.rows import checksum
 from osprotocol.errors import InvalidOptionError
 
 _SQL = read_queries("_postgres", "start.sql")

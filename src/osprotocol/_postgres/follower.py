@@ -22,7 +22,8 @@ from osprotocol._postgres.wakeup import CallerWakeup
 from osprotocol._postgres.watermark import Horizon, Watermark
 from osprotocol._store.interface import Interest
 from osprotocol._store.reader import Need
-from osprotocol._store.transaction import Change, event_of_row
+from osprotocol._store.rows import event_of_row
+from osprotocol._store.transaction import Change
 
 _MAX_REMEMBERED: Final = 100_000
 _MAX_ANNOUNCED: Final = 10_000

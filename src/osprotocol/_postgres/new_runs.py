@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RunState, reader_of
 from osprotocol._postgres.notify_payload import NotifyPayload, lane_checksum
-from osprotocol._store.transaction import checksum, event_of_row
+from osprotocol._store.rows import checksum, event_of_row
 from osprotocol._values.json import encode
 
 IDENTITY: Final = ("id", "seed", "labels", "idempotency_key", "input_digest", "started_in", "created_at")

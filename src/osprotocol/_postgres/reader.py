@@ -16,7 +16,7 @@ from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.watermark import Watermark
 from osprotocol._store.reader import Need, Reader, Unfetched
-from osprotocol._store.transaction import run_of_row
+from osprotocol._store.rows import run_of_row
 
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
 """The queries that read all events in order. They take the watermark as their last argument."""

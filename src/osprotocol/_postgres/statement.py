@@ -21,7 +21,7 @@ from osprotocol._postgres.pipeline import Binary, Call
 from osprotocol._postgres.queries import QUERIES, with_schema
 from osprotocol._store.altered import Altered
 from osprotocol._store.queries import read_queries
-from osprotocol._store.transaction import LogRow
+from osprotocol._store.rows import LogRow
 
 _SQL = read_queries("_postgres", "commit.sql")
 

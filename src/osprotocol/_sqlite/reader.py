@@ -14,7 +14,7 @@ from osprotocol._sqlite.database import translated
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.reader import Reader
-from osprotocol._store.transaction import run_of_row
+from osprotocol._store.rows import run_of_row
 from osprotocol.errors import CorruptDatabaseError
 
 

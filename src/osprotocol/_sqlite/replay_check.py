@@ -26,7 +26,7 @@ from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.backup import copy_into
 from osprotocol._sqlite.database import migrate, translated
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import event_in_journal_row
+from osprotocol._store.rows import event_in_journal_row
 from osprotocol.errors import OSProtocolError
 from osprotocol.workflow import known_workflows
 

@@ -47,7 +47,8 @@ from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, Interest, merge_changes
-from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
+from osprotocol._store.rows import event_of_row
+from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol.errors import (

@@ -16,7 +16,8 @@ from osprotocol._lifecycle.notices import (
 )
 from osprotocol._lifecycle.state import Decision, Event, RequestState, RunState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 
 KINDS: Final = ("approval", "input")

@@ -10,7 +10,8 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import ALL_ROWS, scalar
 from osprotocol._store.reader import Reader
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import Transaction, run_of_row
+from osprotocol._store.rows import run_of_row
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, encode
 

@@ -15,7 +15,8 @@ from osprotocol._store import decisions, successors
 from osprotocol._store.message_scope import Scope, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.large import expanded, needs_loading
 from osprotocol.engine import Acting, Message

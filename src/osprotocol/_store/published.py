@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._lifecycle.state import Event
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
-from osprotocol._store.transaction import event_in_journal_row
+from osprotocol._store.rows import event_in_journal_row
 from osprotocol._values.annex import annex_for, notes_in, without_annex
 from osprotocol._values.json import encode
 from osprotocol._values.large import large_value_in, value_in

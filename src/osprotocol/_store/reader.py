@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from typing import Any, TypeVar
 
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunState
-from osprotocol._store.transaction import checksum, event_in_journal_row, event_of_row, run_of_row
+from osprotocol._store.rows import checksum, event_in_journal_row, event_of_row, run_of_row
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 from osprotocol._values.large import Large, large_value_in

@@ -6,7 +6,6 @@ commit succeed.
 
 from __future__ import annotations
 
-import zlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -32,19 +31,23 @@ from osprotocol._lifecycle.commands import (
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.pauses import gate_above
 from osprotocol._lifecycle.state import (
-    MUTABLE_COLUMNS,
-    RUN_COLUMNS,
     Decision,
     Event,
     RequestState,
     RunState,
     made_of,
-    reader_of,
 )
 from osprotocol._store.altered import Altered
 from osprotocol._store.audit import LOCAL, AuditRecord, append_to_chain, record_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
+from osprotocol._store.rows import (
+    RUN_KEY,
+    LogRow,
+    checksum,
+    event_of_row,
+    run_of_row,
+)
 from osprotocol._store.skipped_undos import describe_skipped_undos
 from osprotocol._tracing.error_log import is_refusal
 from osprotocol._values.attachments import WithFiles
@@ -52,7 +55,6 @@ from osprotocol._values.json import encode
 from osprotocol._values.large import Large, has_large_value, large_value_in
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
-from osprotocol.protocol.run import RunStatus
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -62,12 +64,7 @@ _PART_BYTES = 262_144
 """The size of one row of a large value. Code that streams the value holds one part at a time."""
 SHORT_JOURNAL_EVENTS = 100
 """A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
-RUN_KEY = RUN_COLUMNS.index("key")
-"""The key's position in a row of ``runs``, for code that must not pay for building a `RunState`."""
 _FIRST_COLUMN = 0
-STATUSES = {status.value: status for status in RunStatus}
-changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
-"""Returns the mutable columns of a run, followed by its key."""
 
 
 class Operation:
@@ -133,50 +130,6 @@ class Grouped(NamedTuple):
 
     function: Callable[[Transaction, list[Any]], Sequence[Any]]
     item: Any
-
-
-class LogRow(NamedTuple):
-    """A line of a run's log that is about to be stored."""
-
-    run: int
-    at: int
-    level: str
-    message: str
-    attempt: int
-    step: str | None = None
-    fields: str | None = None
-    position: str | None = None
-
-
-def checksum(run: int, event: Sequence[Any]) -> int:
-    """Return the checksum of an event. Verify it on the row's columns, since `event_of_row` drops a damaged status."""
-    number, at, type, status, position, name, digest, _, value, _ = event
-    text = f"{run}|{number}|{at}|{type}|{status!s}|{position!s}|{name!s}|{digest!s}|{value}"
-    return zlib.crc32(text.encode("utf-8", "surrogatepass"))
-
-
-def run_of_row(row: tuple[object, ...]) -> RunState:
-    """Return the state in a row of ``runs``, without its requests."""
-    state = RunState(*row)  # type: ignore[arg-type]
-    status = STATUSES.get(state.status)
-    if status is None:
-        raise CorruptDatabaseError(f"run {state.id}", f"it has the unknown status {state.status!r}")
-    if type(state.event) is not int:
-        raise CorruptDatabaseError(f"run {state.id}", "the event numbers of its journal are damaged")
-    state.status = status
-    return state
-
-
-def event_of_row(row: Sequence[Any]) -> Event:
-    """Return the event in the columns ``number`` to ``title`` of a row of ``journal``."""
-    number, at, type, status, position, name, digest, started_at, value, title = row
-    return made_of(Event, (number, at, type, STATUSES.get(status), position, name, digest, started_at, value, title))
-
-
-def event_in_journal_row(row: Sequence[Any]) -> Event:
-    """Return the event in a row of the query ``events_of_run``, without verifying its checksum."""
-    _id, _run, *columns, _checksum = row
-    return event_of_row(columns)
 
 
 class Change(NamedTuple):

@@ -16,7 +16,7 @@ from typing import Any
 import apsw
 
 from osprotocol import Context, step, workflow
-from osprotocol._store.transaction import checksum
+from osprotocol._store.rows import checksum
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError
 from osprotocol.testing import connect
 from osprotocol.testing.client import VirtualClient

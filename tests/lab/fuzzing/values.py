@@ -20,7 +20,7 @@ from osprotocol._lifecycle.schema import problems_in
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.retry_plan import plan_retry
-from osprotocol._store.transaction import checksum
+from osprotocol._store.rows import checksum
 from osprotocol._values.json import encode
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of

@@ -11,7 +11,8 @@ from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.message_scope import KEPT_US
 from osprotocol._store.published import PUBLISHED, published_events
-from osprotocol._store.transaction import Transaction, event_in_journal_row
+from osprotocol._store.rows import event_in_journal_row
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.attachments import digests_in
 from osprotocol._values.json import decode
 from osprotocol._values.large import large_value_in

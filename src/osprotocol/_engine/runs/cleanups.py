@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 from osprotocol._lifecycle.completion import cleanup_problem
 from osprotocol._lifecycle.state import RunState
+from osprotocol._store.rows import LogRow
 from osprotocol._store.tallies import Tally, add_tallies
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.transaction import Transaction
 
 
 def report_unfinished(transaction: Transaction, runs: Sequence[RunState]) -> list[None]:

@@ -11,7 +11,8 @@ from osprotocol._runtime.replay.finished_cleanups import finished_cleanups, warn
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interruption, plan_retry
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 _MOST_CAUSES = 100

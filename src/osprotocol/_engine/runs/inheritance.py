@@ -16,7 +16,8 @@ from osprotocol._runtime.replay.interruptions import entries_for
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.events import ACCEPTED, KEY, PATCH, RUN
 from osprotocol._store import messages
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.interrupts import is_interrupt, open_requests_for
 from osprotocol._lifecycle.state import Decision, RunState
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._text.refusals import TEXT_IS_TRUE, is_refusal
 from osprotocol._values.json import decode
 from osprotocol._values.large import is_large

@@ -15,7 +15,8 @@ from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.versions import definitions_elsewhere, known_in
 from osprotocol._store import messages
 from osprotocol._store.queries import scalar
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 

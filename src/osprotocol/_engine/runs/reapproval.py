@@ -22,7 +22,8 @@ from osprotocol._store import decisions
 from osprotocol._store.directory import eligibility_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
-from osprotocol._store.transaction import LogRow, Transaction, run_of_row
+from osprotocol._store.rows import LogRow, run_of_row
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import InvalidTransitionError, _prices

@@ -17,7 +17,8 @@ from osprotocol._runtime.stored.events import KEY, PATCH, RECEIPT_MARK
 from osprotocol._runtime.stored.markers import DiscardedSaga, UndoneCall
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
-from osprotocol._store.transaction import Transaction, run_of_row
+from osprotocol._store.rows import run_of_row
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
 from osprotocol.errors import InvalidTransitionError, _prices
 

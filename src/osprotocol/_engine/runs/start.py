@@ -28,7 +28,8 @@ from osprotocol._runtime.replay.records import Previous
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, input_in, read_input
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import RUN_KEY, Transaction, run_of_row
+from osprotocol._store.rows import RUN_KEY, run_of_row
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context

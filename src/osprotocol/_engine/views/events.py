@@ -11,7 +11,7 @@ from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
-from osprotocol._store.transaction import STATUSES, event_of_row, run_of_row
+from osprotocol._store.rows import STATUSES, event_of_row, run_of_row
 from osprotocol._values.annex import contains_annex
 from osprotocol._values.json import decode_or, encode, reads_stored
 from osprotocol.engine import EventHead

@@ -8,7 +8,7 @@ from osprotocol._engine.views.snapshots import wire_request
 from osprotocol._foundation.ids import id_ending, typed_id
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.interface import Reader
-from osprotocol._store.transaction import RUN_KEY
+from osprotocol._store.rows import RUN_KEY
 from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol.request import Request
 

@@ -15,7 +15,7 @@ from osprotocol._lifecycle.undos import ROLLBACK_EDGES
 from osprotocol._runtime.stored.events import SETTING_ASIDE
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import event_of_row
+from osprotocol._store.rows import event_of_row
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, Page, StepRecord
 

@@ -15,7 +15,7 @@ from osprotocol._lifecycle.undos import Undo, Undos
 from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import event_in_journal_row
+from osprotocol._store.rows import event_in_journal_row
 from osprotocol._values.json import decode, decode_or, reads_stored
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, StepRecord

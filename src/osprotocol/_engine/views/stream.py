@@ -20,7 +20,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.pools.parts import NO_TRY
 from osprotocol._store.interface import Reader
 from osprotocol._store.kept_parts import NUMBERS, Segment, live_segment, segments_in
-from osprotocol._store.transaction import event_of_row
+from osprotocol._store.rows import event_of_row
 from osprotocol._values.redaction import PieceRedactor, redact
 from osprotocol.engine import Engine
 from osprotocol.errors import InvalidValueError, RequestNotFoundError

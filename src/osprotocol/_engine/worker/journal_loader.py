@@ -13,7 +13,7 @@ from typing import Any
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._store.reader import Reader
-from osprotocol._store.transaction import checksum, event_of_row
+from osprotocol._store.rows import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError, StoreError
 
 _PAGE = 200

@@ -34,7 +34,8 @@ from osprotocol._runtime.hosting.renumbering import Renumbered, Swaps, renumber
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.state.snapshots import Snapshot
 from osprotocol.errors import ChildFailedError, EngineClosedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running

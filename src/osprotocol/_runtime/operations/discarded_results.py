@@ -9,7 +9,8 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
-from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._store.rows import LogRow
+from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 
 

@@ -1,0 +1,61 @@
+"""The rows of runs, events and log lines, which both databases store and read in the same form."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from osprotocol._lifecycle.state import MUTABLE_COLUMNS, RUN_COLUMNS, Event, RunState, made_of, reader_of
+from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.run import RunStatus
+
+RUN_KEY = RUN_COLUMNS.index("key")
+"""The key's position in a row of ``runs``, for code that must not pay for building a `RunState`."""
+STATUSES = {status.value: status for status in RunStatus}
+changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
+"""Returns the mutable columns of a run, followed by its key."""
+
+
+class LogRow(NamedTuple):
+    """A line of a run's log that is about to be stored."""
+
+    run: int
+    at: int
+    level: str
+    message: str
+    attempt: int
+    step: str | None = None
+    fields: str | None = None
+    position: str | None = None
+
+
+def checksum(run: int, event: Sequence[Any]) -> int:
+    """Return the checksum of an event. Verify it on the row's columns, since `event_of_row` drops a damaged status."""
+    number, at, type, status, position, name, digest, _, value, _ = event
+    text = f"{run}|{number}|{at}|{type}|{status!s}|{position!s}|{name!s}|{digest!s}|{value}"
+    return zlib.crc32(text.encode("utf-8", "surrogatepass"))
+
+
+def run_of_row(row: tuple[object, ...]) -> RunState:
+    """Return the state in a row of ``runs``, without its requests."""
+    state = RunState(*row)  # type: ignore[arg-type]
+    status = STATUSES.get(state.status)
+    if status is None:
+        raise CorruptDatabaseError(f"run {state.id}", f"it has the unknown status {state.status!r}")
+    if type(state.event) is not int:
+        raise CorruptDatabaseError(f"run {state.id}", "the event numbers of its journal are damaged")
+    state.status = status
+    return state
+
+
+def event_of_row(row: Sequence[Any]) -> Event:
+    """Return the event in the columns ``number`` to ``title`` of a row of ``journal``."""
+    number, at, type, status, position, name, digest, started_at, value, title = row
+    return made_of(Event, (number, at, type, STATUSES.get(status), position, name, digest, started_at, value, title))
+
+
+def event_in_journal_row(row: Sequence[Any]) -> Event:
+    """Return the event in a row of the query ``events_of_run``, without verifying its checksum."""
+    _id, _run, *columns, _checksum = row
+    return event_of_row(columns)
