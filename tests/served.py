@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from functools import partial
 from types import TracebackType
 from typing import Any, Self
 
@@ -12,7 +13,7 @@ from osprotocol._lifecycle.votes import identity
 from osprotocol.client import Client
 from osprotocol.server.app import create_app
 from osprotocol.server.auth.permissions import Role
-from osprotocol.server.http.proactor import is_proactor
+from osprotocol.server.http.proactor import accept_forever, is_proactor
 from osprotocol.server.serve import stop_accepting
 from osprotocol.server.settings import ServerSettings
 from tests.services.opening import services_of
@@ -23,21 +24,10 @@ _PATIENCE_S = 1.0
 EVERY_ROLE = tuple(role.value for role in Role)
 
 
-async def _close_between_accepts(servers: list[asyncio.Server]) -> None:
-    """Close servers from a timer, which the loop runs after it has handled every accept that has completed.
-
-    A task would run before that, and asyncio leaks a connection whose server has closed in between.
-    """
-    loop = asyncio.get_running_loop()
-    closed = asyncio.Event()
-
-    def close() -> None:
-        for server in servers:
-            server.close()
-        closed.set()
-
-    loop.call_later(0, close)
-    await closed.wait()
+async def _cancel_between_accepts(acceptor: asyncio.Task[None]) -> None:
+    """Cancel from a timer, which runs after the acceptor has taken over a connection that has just arrived."""
+    asyncio.get_running_loop().call_later(0, acceptor.cancel)
+    await asyncio.wait([acceptor])
 
 
 class Served:
@@ -55,7 +45,7 @@ class Served:
         self._port = port
         self._tokens: dict[str, Token] = {}
         self._making = asyncio.Lock()
-        self._sockets: list[socket.socket] = []
+        self._acceptor: asyncio.Task[None] | None = None
 
     @property
     def url(self) -> str:
@@ -99,14 +89,26 @@ class Served:
         self._server = uvicorn.Server(config)
         self._server.lifespan = config.lifespan_class(config)
         # Not `serve`, which would take the test process's signals.
-        await self._server.startup([listening])
+        await self._server.startup([] if is_proactor() else [listening])
+        if is_proactor():
+            self._accept_on_proactor(listening)
         return self
+
+    def _accept_on_proactor(self, listening: socket.socket) -> None:
+        """Accept as `osp serve` does on Windows. There, asyncio's server leaks a connection that comes as it closes."""
+        server = self._server
+        shared = {"config": server.config, "server_state": server.server_state, "app_state": server.lifespan.state}
+        listening.listen(server.config.backlog)
+        listening.setblocking(False)
+        new_protocol = partial(server.config.http_protocol_class, **shared)
+        self._acceptor = asyncio.create_task(accept_forever(listening, new_protocol))
+        self._acceptor.add_done_callback(lambda _: listening.close())
 
     async def close(self) -> None:
         """Stop at once, as if the process had ended: streams are cut, requests under way get no answer."""
         state = self._server.server_state
-        if is_proactor():  # it accepts until the server is closed
-            await _close_between_accepts(self._server.servers)
+        if self._acceptor is not None:
+            await _cancel_between_accepts(self._acceptor)
         await stop_accepting(self._server.servers)
         for server in self._server.servers:
             server.close()
