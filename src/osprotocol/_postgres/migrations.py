@@ -6,6 +6,7 @@ import contextlib
 import logging
 import re
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from psycopg import errors, sql
 
@@ -16,7 +17,7 @@ from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
-SCHEMA_VERSION = 20
+SCHEMA_VERSION = 21
 MIGRATIONS = {
     1: read_sql("_postgres", "version_1.sql") + read_sql("_postgres", "views.sql"),
     2: read_sql("_postgres", "version_2.sql"),
@@ -38,9 +39,10 @@ MIGRATIONS = {
     18: read_sql("_postgres", "version_18.sql"),
     19: read_sql("_postgres", "version_19.sql"),
     20: read_sql("_postgres", "version_20.sql"),
+    21: read_sql("_postgres", "version_21.sql"),
 }
 """SQL that takes a schema from the version before to the version that is the key."""
-OLDEST = {1: 1, **dict.fromkeys(range(2, 21), 2)}
+OLDEST = {1: 1, **dict.fromkeys(range(2, 22), 2)}
 """The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
 
 Code of version 1 would replay all chapters of a run as one."""
@@ -50,6 +52,11 @@ _RIGHTS = (
     "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO {role}",
     "GRANT USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA {schema} TO {role}",
 )
+_CREATE_FUNCTION = re.compile(r"^CREATE (?:OR REPLACE )?FUNCTION \{schema\}\.(\w+)", re.MULTILINE)
+_FUNCTIONS = """
+SELECT format('%s.%I(%s)', pronamespace::regnamespace, proname, pg_get_function_identity_arguments(oid)) FROM pg_proc
+WHERE pronamespace = to_regnamespace($1) AND proname::text = ANY(string_to_array($2, ' '))
+"""
 _WHO_WORKS = """
 SELECT DISTINCT grantee::text FROM information_schema.role_table_grants
 WHERE table_schema = $1 AND table_name = 'runs' AND privilege_type = 'INSERT'
@@ -77,6 +84,14 @@ _RETRY_DELAY_S, _RETRY_WINDOW_S = 0.5, 30.0
 _log = logging.getLogger("osprotocol")
 
 
+class _Transaction(NamedTuple):
+    """One transaction of an upgrade: it locks tables, executes a script, and then renews the rights of roles."""
+
+    locked_tables: list[str]
+    script: str
+    granted_roles: Sequence[str] = ()
+
+
 def migrate(connection: Connection, address: Address) -> None:
     """Bring the schema to `SCHEMA_VERSION`, except for the indexes that `indexes.py` builds.
 
@@ -90,14 +105,15 @@ def migrate(connection: Connection, address: Address) -> None:
         version = version_of(connection, address)
         try:
             while version < SCHEMA_VERSION:
-                for tables, script in _transactions(connection, address, version):
+                for transaction in _transactions(connection, address, version):
                     connection.begin_long()
                     connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
                     if version_of(connection, address) == version:
                         if version == 0:
                             _make_schema(connection, address)
-                        _lock(connection, address, tables, deadline)
-                        connection.run_script(script.replace("{schema}", f'"{address.schema}"'))
+                        _lock(connection, address, transaction.locked_tables, deadline)
+                        connection.run_script(transaction.script.replace("{schema}", f'"{address.schema}"'))
+                        _grant(connection, address, transaction.granted_roles)
                     connection.end("COMMIT")
                 version = version_of(connection, address)
         except errors.InsufficientPrivilege as error:
@@ -110,24 +126,25 @@ def migrate(connection: Connection, address: Address) -> None:
                 connection.end("ROLLBACK")
 
 
-def _transactions(connection: Connection, address: Address, version: int) -> list[tuple[list[str], str]]:
-    """What to lock and what to execute, for each transaction of an upgrade. Only the last changes the version."""
+def _transactions(connection: Connection, address: Address, version: int) -> list[_Transaction]:
+    """Return the transactions of an upgrade. Only the last changes the version."""
     script = ""
     for number in range(version + 1, SCHEMA_VERSION + 1):
         script += _without_history(connection, number) if version else MIGRATIONS[number]
         script += f"INSERT INTO {{schema}}.migrations (version, oldest) VALUES ({number}, {OLDEST[number]});"  # noqa: S608
     if version == 0:
-        return [([], script)]
+        return [_Transaction([], script)]
     existing, early = [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"', "r|v")).rows], []
     for table in (one for one in _LOCKED_ALONE if one in existing):
         additions = re.compile(rf"^ALTER TABLE \{{schema\}}\.{table} ADD COLUMN [^;]+;", re.MULTILINE)
         if found := "".join(additions.findall(script)):
-            early.append(([table], found.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS")))
+            early.append(_Transaction([table], found.replace("ADD COLUMN", "ADD COLUMN IF NOT EXISTS")))
             script = additions.sub("", script)
     altered = [name for name in dict.fromkeys(_ALTERED.findall(script)) if name in existing]
+    # Even older code needs the new tables and functions, through its triggers.
     roles = [role for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).rows]
-    script += _grants(connection, address, roles)  # the triggers of older code write into new tables as well
-    return [(altered, ""), *early, (altered, script)]  # the first meets a long transaction before anything has changed
+    probe = _Transaction(altered, "")  # meets a long transaction before anything has changed
+    return [probe, *early, _Transaction(altered, script, roles)]
 
 
 def _lock(connection: Connection, address: Address, order: list[str], deadline: float) -> None:
@@ -187,13 +204,23 @@ def prepare(url: str, roles: Sequence[str]) -> int:
     with contextlib.closing(connection), translated(address.shown):
         migrate(connection, address)
         connection.begin_long()
-        connection.run_script(_grants(connection, address, roles) + "COMMIT")
+        _grant(connection, address, roles)
+        connection.end("COMMIT")
         return version_of(connection, address)
 
 
-def _grants(connection: Connection, address: Address, roles: Sequence[str]) -> str:
-    names = {"schema": sql.Identifier(address.schema), "role": sql.SQL(", ").join(map(sql.Identifier, roles))}
-    return sql.SQL("; ".join(_RIGHTS) + ";").format(**names).as_string(connection.session) if roles else ""
+def _grant(connection: Connection, address: Address, roles: Sequence[str]) -> None:
+    """Let roles use the tables, sequences and functions that the schema has now."""
+    if not roles:
+        return
+    schema = sql.Identifier(address.schema)
+    grantees = sql.SQL(", ").join(map(sql.Identifier, roles))
+    statements = [sql.SQL(right).format(schema=schema, role=grantees) for right in _RIGHTS]
+    # Not ALL FUNCTIONS: an extension may keep its own in this schema, and restrict them.
+    names = " ".join(_CREATE_FUNCTION.findall("\n".join(MIGRATIONS.values())))
+    for (function,) in connection.execute(_FUNCTIONS, (f'"{address.schema}"', names)).rows:
+        statements.append(sql.SQL("GRANT EXECUTE ON FUNCTION {} TO {}").format(sql.SQL(function), grantees))
+    connection.run_script(sql.SQL("; ").join(statements).as_string(connection.session))
 
 
 def version_of(connection: Connection, address: Address) -> int:

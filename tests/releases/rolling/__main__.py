@@ -3,6 +3,7 @@
 import asyncio
 import json
 import sys
+from datetime import timedelta
 
 import psycopg
 
@@ -26,6 +27,8 @@ async def main(url):
                     async with await psycopg.AsyncConnection.connect(url.partition("?")[0]) as connection:
                         run = await flows.plain.with_options(connection=connection).start(False)
                     await run.result
+                case ["prune"]:
+                    await client.prune(older_than=timedelta(0))
                 case ["force", run_id]:
                     await (await client.get(run_id)).cancel(graceful=False)
                 case [verb, run_id, *arguments]:
