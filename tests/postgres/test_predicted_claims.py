@@ -15,7 +15,7 @@ from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.pipeline import Pipeline
 from osprotocol._postgres.transaction import PostgresTransaction
 from osprotocol.errors import StoreError
-from tests.lifecycle.situations import start_command
+from tests.lifecycle.situations import SECOND, start_command
 from tests.postgres.harness import empty_databases
 from tests.postgres.stores import commit, noting, stores, writer_of
 from tests.processes.waiting import until
@@ -141,6 +141,20 @@ def test_a_run_that_has_changed_since_its_start_stays_as_it_is(store, command):
     changed = store.here.load(2)
     assert claim(store, predicted) == []
     assert store.here.load(2) == changed
+
+
+def test_a_run_that_was_created_after_the_instant_of_its_claim_is_left_to_the_search(store):
+    def start_with_a_clock_that_is_ahead(transaction):
+        transaction.now += 3_600 * SECOND
+        transaction.apply(None, start_command(key=3, id="run-3"))
+
+    predicted = predicted_after(store, {})
+    assert claim(store, predicted)
+    commit(store, start_with_a_clock_that_is_ahead)
+    assert claim(store, predicted.but(key=3)) == []
+    commit(store, lambda transaction: transaction.apply(3, c.Claim(7)))
+    run = store.here.load(3)
+    assert run.started_at == run.created_at
 
 
 def test_a_notification_of_a_run_that_does_not_exist_writes_nothing(store):

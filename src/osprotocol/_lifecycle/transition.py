@@ -45,6 +45,16 @@ class Transition:
     def policy(self) -> Policy:
         return parse_policy(self.state.policy)
 
+    @property
+    def milestone_at(self) -> int:
+        """The instant to record for a claim or the end of the run: never before it was created, or started.
+
+        On PostgreSQL, a transaction can find a run that is newer than its own `now`. Clocks also differ, and are set
+        back. Timers follow the clock, so they count from `now`.
+        """
+        earliest = self.state.started_at or self.state.created_at
+        return self.now if self.now > earliest else earliest
+
     def set(self, **fields: Any) -> None:
         state = self.state
         for name, value in fields.items():
@@ -60,12 +70,14 @@ class Transition:
         status: RunStatus | None = None,
         text: str | None = None,
         digest: str | None = None,
+        at: int | None = None,
     ) -> int:
         """Append an event and return its number. `value` is plain data; `text` is already JSON."""
         number = self.state.event + len(self.events) + 1
         if value is not None:
             text = encode(value)
-        self.events.append(made_of(Event, (number, self.now, type, status, position, name, digest, None, text, None)))
+        at = at or self.now
+        self.events.append(made_of(Event, (number, at, type, status, position, name, digest, None, text, None)))
         return number
 
     def follow(self, target: str, command: Any) -> None:
@@ -139,7 +151,7 @@ class Transition:
         if state.executing and status is RunStatus.CANCELLED:
             state.epoch += 1
         state.status = status
-        state.ended_at = self.now
+        state.ended_at = self.milestone_at
         state.owner = state.retry_at = state.retrying = None
         if state.attempt:  # otherwise it is the scheduled start, which a retry keeps
             state.wake_at = None

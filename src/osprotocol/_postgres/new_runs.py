@@ -15,7 +15,7 @@ from osprotocol._store.rows import checksum, event_of_row
 from osprotocol._values.json import encode
 
 IDENTITY: Final = ("id", "seed", "labels", "idempotency_key", "input_digest", "started_in", "created_at")
-"""The columns in which new runs differ, and on which no claim depends."""
+"""The columns in which new runs differ. No claim depends on them, except on a ``created_at`` that is after it."""
 OPTIONS: Final = tuple(column for column in RUN_COLUMNS if column in Start._fields and column not in ("key", *IDENTITY))
 """The other columns that a start sets. Until a run has a second event, the rest of its state follows from these."""
 _options_of = reader_of(OPTIONS)
@@ -58,9 +58,9 @@ class NewRuns:
         return example.state.but(key=key, **_NO_IDENTITY)
 
 
-def check_of(predicted: RunState) -> tuple[str, ...]:
+def check_of(predicted: RunState, claimed_at: int) -> tuple[str, ...]:
     """Return the query that has a row if a prediction is wrong, followed by its arguments."""
-    return "wrong_prediction", str(predicted.key), encode(_options_of(predicted))
+    return "wrong_prediction", str(predicted.key), encode(_options_of(predicted)), str(claimed_at)
 
 
 def read_identity(key: int, row: tuple[Any, ...]) -> tuple[dict[str, Any], list[Event]]:
