@@ -81,7 +81,7 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
     if "retry" in given:
         options["retry"] = _retry(given["retry"], "step.retry")
     if "timeout" in given:
-        options["timeout"] = _timeout(given["timeout"], "step.timeout")
+        options["timeout"] = timeout_of(given["timeout"], "step.timeout")
     raises = given.get("raises", ())
     if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")
@@ -203,7 +203,7 @@ def _keywords_in(owner: str, options: Mapping[str, Any]) -> dict[str, Any]:
 def _changed(owner: str, options: RunOptions, given: dict[str, Any]) -> RunOptions:
     changes = {name: value for name, value in given.items() if value is not None}
     if "timeout" in changes:
-        changes["timeout"] = _timeout(changes["timeout"], f"{owner}.timeout")
+        changes["timeout"] = timeout_of(changes["timeout"], f"{owner}.timeout")
     if "retry" in changes:
         changes["retry"] = _retry(changes["retry"], f"{owner}.retry")
     if isinstance(changes.get("cancel"), dict):
@@ -280,7 +280,7 @@ def _retry(value: Any, option: str) -> Retry | None:
     return Retry(attempts=value)
 
 
-def _timeout(value: Any, option: str) -> Timeout | None:
+def timeout_of(value: Any, option: str) -> Timeout | None:
     """Convert an option to a `Timeout`; a number is in seconds."""
     if value is None or isinstance(value, Timeout):
         return value

@@ -36,6 +36,7 @@ from osprotocol._runtime.hosting.hosted import Hosted, hosting, recent_snapshots
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.parallel_calls import ParallelCalls as ParallelCalls
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
+from osprotocol._runtime.operations.call_timeouts import CallTimeouts as CallTimeouts
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.inputs import InterruptAnswer as InterruptAnswer
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
@@ -558,6 +559,12 @@ class AgentStep(Protocol):
 def as_agent_step(running: CurrentStep | None) -> AgentStep | None:
     """Return a step for its adapter to control; None unless a worker in this process executes it."""
     return running if isinstance(running, RunningStep) else None
+
+
+def call_timeouts_of(running: CurrentStep, timeout_ms: int) -> CallTimeouts:
+    """Return a timeout for single calls within a step that a worker in this process executes."""
+    assert isinstance(running, RunningStep)
+    return CallTimeouts(running, timeout_ms)
 
 
 def warn_if_dollars_count(running: CurrentStep, text: str) -> None:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
+from contextlib import contextmanager
+from contextvars import ContextVar
 from decimal import Decimal
 from typing import Any, Protocol
 from weakref import WeakKeyDictionary
@@ -81,6 +83,10 @@ class _StopSignal(threading.Event):
 
     def __repr__(self) -> str:
         return f"<threading.Event: {'set' if super().is_set() else 'unset'}>"  # a debugger is not the step
+
+
+_shared_signal: ContextVar[tuple[RunningStep, threading.Event] | None] = ContextVar("osprotocol_signal", default=None)
+"""The stop signal that a step had when the current call within it began."""
 
 
 class RunningStep(CurrentStep):
@@ -158,13 +164,37 @@ class RunningStep(CurrentStep):
 
     @property
     def cancelled(self) -> threading.Event:
+        shared = _shared_signal.get()
+        if shared is not None and shared[0] is self:
+            return shared[1]
         # `setdefault` is atomic, so the step's thread and the event loop get the same signal.
         return self._cancelled or vars(self).setdefault("_cancelled", _StopSignal())
+
+    @property
+    def is_told_to_stop(self) -> bool:
+        """Whether `cancelled` is set, whether or not its code has looked."""
+        return self._cancelled is not None and threading.Event.is_set(self._cancelled)
 
     @property
     def has_seen_stop(self) -> bool:
         """Whether its code has found `cancelled` set."""
         return self._cancelled is not None and self._cancelled.was_seen
+
+    @contextmanager
+    def sharing_stop_signal(self) -> Iterator[None]:
+        """Let the code in the block and its threads keep the present `cancelled`, even when the step gets a new one."""
+        token = _shared_signal.set((self, self.cancelled))
+        try:
+            yield
+        finally:
+            _shared_signal.reset(token)
+
+    def stop_shared_signal(self) -> None:
+        """Tell that code to stop. The rest of the step goes on with a new signal, unless it has to stop too."""
+        signal = self._cancelled
+        if signal is not None and not threading.Event.is_set(signal):  # the override would count as seeing it
+            self._cancelled = _StopSignal()
+            signal.set()
 
     def use_keys(self, find_key: Callable[[], str]) -> None:
         """Take the idempotency key from an adapter, whose keys do not follow its steps."""
