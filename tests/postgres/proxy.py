@@ -23,6 +23,7 @@ class Proxy:
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listening.getsockname()[1]
         self._cuts, self._passing = "", 0
+        self.has_cut = False
         self.flowing = threading.Event()  # clear it, and all connections hang
         self.flowing.set()
         threading.Thread(target=self._accept, daemon=True).start()
@@ -55,7 +56,7 @@ class Proxy:
                 if self._cuts == what:
                     self._passing -= 1
                     if self._passing < 0:
-                        self._cuts = ""
+                        self._cuts, self.has_cut = "", True
                         break
                 target.sendall(data)
         for one in (source, target):

@@ -125,6 +125,19 @@ class Server:
             rules.write_text(before, encoding="utf-8")
             self._run("pg_ctl", "reload", "-D", str(self._data))
 
+    def require_tls(self, certificate: Path) -> None:
+        """From now on, roles other than its owner need TLS and a password. The file also has the private key."""
+        for name in ("server.crt", "server.key"):
+            copy = Path(shutil.copy(certificate, self._data / name))
+            copy.chmod(0o600)
+            if self._user is not None:
+                shutil.chown(copy, self._user)
+        rules = "host all osp all trust\nhostssl all all all scram-sha-256\n"
+        (self._data / "pg_hba.conf").write_text(rules, encoding="utf-8")
+        self.set("ssl", "on")
+        self.stop()  # a reload would take effect only some time later
+        self.start()
+
     def _run(self, program: str, *arguments: str) -> None:
         done = subprocess.run(
             [self._binaries / program, *arguments],

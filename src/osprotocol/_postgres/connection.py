@@ -8,6 +8,7 @@ import os
 import re
 import socket
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from math import inf
 from typing import Any
 
@@ -66,12 +67,21 @@ _log = logging.getLogger("osprotocol")
 _ADVICE = (
     ("read-only", "only standby servers answer; connect to the primary server, or wait until there is one"),
     ("password", "check the password in the URL, in PGPASSWORD or in ~/.pgpass"),
+    ("authentication failed", "check the user and its credentials"),
     ("database .* does not exist", "create it ('createdb NAME'), or correct the URL"),
     ("role .* does not exist", "correct the user in the URL"),
     ("invalid", "correct the URL"),
     ("too many|connection slots are reserved", "raise max_connections, or use a connection pooler"),
-    ("", "is PostgreSQL running there, and can this machine reach it?"),
 )
+"""For the reasons of a refusal, the most telling first."""
+_ADVICE_IF_UNLISTED = "check the user and sslmode in the URL, or allow this machine in pg_hba.conf"
+_ADVICE_IF_UNREACHABLE = "is PostgreSQL running there, and can this machine reach it?"
+_CUT_IN_HANDSHAKE = re.compile("closed the connection unexpectedly|SSL SYSCALL error")
+"""libpq gives the errors of a handshake no code."""
+
+
+class CutError(psycopg.OperationalError):
+    """The cause of a `StoreError` if the server had answered, and the connection was lost while it was set up."""
 
 
 class _TruthDumper(Int8Dumper):
@@ -124,11 +134,20 @@ class Connection:
         adapters.register_dumper(Numbers, NumbersDumper)
         adapters.register_dumper(Texts, TextsDumper)
         self._pipeline = Pipeline(self.session)
+        with self.setting_up():
+            self._look_at_server()
+
+    @contextlib.contextmanager
+    def setting_up(self) -> Iterator[None]:
+        """Translate the errors of a block that first uses the connection, and close the connection if there is one."""
         try:
             with translated(self.shown):
-                self._look_at_server()
-        except BaseException:
+                yield
+        except BaseException as error:
+            was_cut = self.is_lost
             self.close()
+            if was_cut and isinstance(error, StoreError):
+                raise error from CutError(error.detail)
             raise
 
     def _look_at_server(self) -> None:
@@ -400,7 +419,7 @@ def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
         raise StoreError(address.shown, problem) from None
     try:
         where = make_conninfo(**(_SETTINGS | settings | {"client_encoding": "utf8"}))
-        return psycopg.connect(where, autocommit=True, prepare_threshold=None, cursor_factory=psycopg.RawCursor)
+        return _open_session(where)
     except psycopg.Error as error:
         if address.is_ambiguous:
             raise StoreError(address.shown, f"cannot connect, and the URL has an '@' after a '/'; {ESCAPES}") from None
@@ -408,6 +427,17 @@ def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
         if settings.get("password") == "***":
             problem += " (str() of an SQLAlchemy URL has no password; pass the URL itself)"
         raise StoreError(address.shown, problem) from error
+
+
+def _open_session(conninfo: str) -> psycopg.Connection[Any]:
+    """Connect, and repeat a handshake that was cut. Only once: a proxy without a server behind it cuts them all."""
+    connect = partial(psycopg.connect, autocommit=True, prepare_threshold=None, cursor_factory=psycopg.RawCursor)
+    try:
+        return connect(conninfo)
+    except psycopg.OperationalError as error:
+        if not _CUT_IN_HANDSHAKE.search(str(error)):
+            raise
+    return connect(conninfo)
 
 
 def log_repeat(shown: str, what: str, error: Exception) -> None:
@@ -419,10 +449,17 @@ def log_repeat(shown: str, what: str, error: Exception) -> None:
 def _why_not(error: psycopg.Error) -> str:
     """Why there is no connection, in one line that says what to do."""
     lines = [line.strip(" -\t") for line in str(error).splitlines() if line.strip()]
-    told = [line for line in lines if "failed: " in line or "FATAL" in line] or lines or [""]
-    reason = re.split(r"failed: (?:FATAL: +)?", next((one for one in told if "read-only" in one), told[-1]))[-1]
-    advice = next(advice for pattern, advice in _ADVICE if re.search(pattern, reason))
-    return f"cannot connect ({reason}); {advice}"
+    # libpq reports each of its tries: one for every address, and there with and without TLS.
+    failures = [line for line in lines if "failed: " in line or "FATAL" in line] or lines[-1:]
+    reasons = [re.split(r"failed: (?:FATAL: +)?", line)[-1] for line in failures]
+    # These only say which tries the server does not accept, and quote names that the patterns must not match.
+    unlisted = [reason for reason in reasons if "pg_hba.conf" in reason]
+    for pattern, advice in _ADVICE:
+        for reason in reasons:
+            if reason not in unlisted and re.search(pattern, reason):
+                return f"cannot connect ({reason}); {advice}"
+    advice = _ADVICE_IF_UNLISTED if unlisted else _ADVICE_IF_UNREACHABLE
+    return f"cannot connect ({'; '.join(dict.fromkeys(reasons))}); {advice}"
 
 
 @contextlib.contextmanager

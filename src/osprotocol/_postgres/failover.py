@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import threading
 from collections.abc import Callable
 from math import inf
 from typing import Final
 
-from osprotocol._foundation.clock import monotonic_s
-from osprotocol._postgres.connection import Connection, translated
+from osprotocol._foundation.clock import monotonic_s, stand_still
+from osprotocol._postgres.connection import Connection, CutError, translated
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol.errors import EngineError, StoreError
 
@@ -21,6 +22,33 @@ _SLOW_S: Final = 15.0
 _CHECK_EVERY_S: Final = 2.0
 _BEHIND_S: Final = 10.0
 """How long to reject a server that lacks commits this process has seen. After that, they count as lost."""
+
+_log = logging.getLogger("osprotocol")
+
+
+def open_first_connection(connect: Callable[[], Connection], set_up: Callable[[Connection], None]) -> Connection:
+    """Return a new connection on which `set_up` has succeeded. If it is cut, start over within the retry window.
+
+    A server that has never answered is reported at once, because the URL is probably wrong.
+    """
+    until: float | None = None
+    while True:
+        connection = None
+        try:
+            connection = connect()
+            with connection.setting_up():
+                set_up(connection)
+        except EngineError as error:
+            was_cut = isinstance(error.__cause__, CutError)
+            if was_cut and until is None:
+                until = monotonic_s() + _RETRY_WINDOW_S
+                _log.warning("%s; reconnecting for up to %g s", error, _RETRY_WINDOW_S)
+            may_recover = was_cut or connection is None  # another error of `set_up` would only repeat
+            if until is None or not may_recover or monotonic_s() > until:
+                raise
+        else:
+            return connection
+        stand_still(_RETRY_EVERY_S)
 
 
 class Failover:

@@ -23,7 +23,7 @@ from osprotocol._postgres.arrays import texts
 from osprotocol._postgres.caller_commits import CallerCommits
 from osprotocol._postgres.caller_transaction import add_starters, find_joined, query_on, store_start
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
-from osprotocol._postgres.failover import Failover
+from osprotocol._postgres.failover import Failover, open_first_connection
 from osprotocol._postgres.follower import Follower
 from osprotocol._postgres.heartbeat import Heartbeat
 from osprotocol._postgres.indexes import IndexBuilder, unfinished_indexes
@@ -90,18 +90,7 @@ class Store(Follower):
         self._takes_turns_until_s = 0.0
         self._had_rare_keys = False
         self._readings: list[PostgresReader] = []
-        first = self._new_connection()
-        try:
-            migrate(first, address)
-            self._queries.lacks_indexes = bool(unfinished_indexes(first, address))
-            self._keys = Keys(first.backend)
-            self.heartbeat.beat(first, clock)  # so a joining worker can claim orphaned runs at once
-            self._skip_journal(first)
-            if address.listen not in ("", "off"):
-                self._new_listener_connection().close()  # report a wrong URL now
-        except BaseException:
-            first.close()
-            raise
+        first = open_first_connection(self._new_connection, self._set_up)
         self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
         self._writers = WriteConnections(self._failover.watched(first), self._failover.reconnect)
         self.here = self._new_reader(self._failover.connect)
@@ -127,6 +116,16 @@ class Store(Follower):
             own_backends=self._writers.backends,
         )
         self._indexes = IndexBuilder(address, self._queries)
+
+    def _set_up(self, first: Connection) -> None:
+        """Migrate the schema, and read what the store starts from. This is repeated if the connection is cut."""
+        migrate(first, self.address)
+        self._queries.lacks_indexes = bool(unfinished_indexes(first, self.address))
+        self._keys = Keys(first.backend)
+        self.heartbeat.beat(first, self.clock)  # so a joining worker can claim orphaned runs at once
+        self._skip_journal(first)
+        if self.address.listen not in ("", "off"):
+            self._new_listener_connection().close()  # report a wrong URL now
 
     def _new_connection(self) -> Connection:
         return Connection(self.address, self._queries)
