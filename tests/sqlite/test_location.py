@@ -50,6 +50,25 @@ def test_a_database_that_everybody_may_write_is_not_taken(tmp_path: Path, found:
         find_database(tmp_path)
 
 
+def test_a_first_start_in_an_untrusted_folder_works_and_warns_once(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A job on an emptyDir of Kubernetes may never start a second time."""
+    path = tmp_path / ".osp" / "runs.db"
+    path.parent.mkdir()
+    path.parent.chmod(0o777)
+    assert [find_database(tmp_path), find_database(tmp_path)] == [path, path]
+    [warning] = caplog.messages
+    assert warning.startswith(f"all users can write to {path.parent}")
+    assert warning.endswith(f"set OSP_URL={path}")
+
+
+def test_a_first_start_in_a_private_folder_does_not_warn(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    (tmp_path / ".osp").mkdir(mode=0o700)
+    find_database(tmp_path)
+    assert caplog.messages == []
+
+
 @as_root
 def test_root_takes_the_database_of_who_became_root(
     tmp_path: Path, found: Path, monkeypatch: pytest.MonkeyPatch

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import shutil
 from collections.abc import Callable, Iterator
+from functools import cache
 from pathlib import Path
 
 import apsw
@@ -67,7 +69,18 @@ def find_database(start: Path) -> Path:
         if found.exists():
             _check_trust(found)
             return found
-    return start / ".osp" / "runs.db"
+    new = start / ".osp" / "runs.db"
+    if new.parent.exists() and (reason := system.why_untrusted(new.parent)):
+        _warn_of_later_rejection(new, reason)
+    return new
+
+
+@cache  # one start looks for its database several times
+def _warn_of_later_rejection(path: Path, reason: str) -> None:
+    """Warn, and do not raise: a job that starts only once works in such a folder."""
+    logging.getLogger("osprotocol").warning(
+        "%s, so a database there is rejected once it exists; to keep using it, set OSP_URL=%s", reason, path
+    )
 
 
 def _check_trust(path: Path) -> None:
