@@ -27,6 +27,13 @@ SHORT_LIMITS = """
 
     _pulse._SILENT_S, _pulse._FROZEN_S, limits.IDLE_HEARTBEAT_MS, limits.SILENT_WORKER_MS = 3, 4, 500, 3000
 """
+HOLDS_THE_GIL = """
+    import ctypes
+
+    @app.task
+    def hold_the_gil():
+        os.close(ctypes.PyDLL(None).open(bytes(FOLDER / "gil"), os.O_RDONLY))  # until the pipe has a writer
+"""
 
 
 def inspect(site, call):
@@ -196,3 +203,29 @@ def test_a_long_task_in_the_solo_pool_is_healthy(new_site):
     site.start("--health", "127.0.0.1:0")
     began = site.noted("holding", site.hold()).at
     site.until(lambda: time.time() > began + 5 and probe(site, "/healthz") == 200)
+
+
+@sqlite_only
+@pytest.mark.parametrize("pool", ["solo", "threads"])
+def test_a_task_that_holds_the_gil_fails_readiness_but_not_liveness(new_site, pool):
+    site = new_site(code=SHORT_LIMITS + HOLDS_THE_GIL, worker_pool=pool)
+    site.start("--health", "127.0.0.1:0")
+    os.mkfifo(site.folder / "gil")
+    id = site.send("hold_the_gil")
+    site.until(lambda: probe(site, "/readyz") == 503)
+    liveness = probe(site, "/healthz")
+    (site.folder / "gil").write_bytes(b"")
+    site.result(id)
+    assert (liveness, probe(site, "/readyz")) == (200, 200)
+
+
+@sqlite_only
+@pytest.mark.parametrize("pool", ["solo", "prefork"])
+def test_a_frozen_worker_fails_liveness_if_no_task_can_hold_its_gil(new_site, pool):
+    site = new_site(code=SHORT_LIMITS, worker_pool=pool)
+    worker = site.start("--health", "127.0.0.1:0")
+    if pool == "prefork":
+        site.hold()
+    os.kill(worker.main_pid, signal.SIGSTOP)
+    site.until(lambda: probe(site, "/healthz") == 503)
+    os.kill(worker.main_pid, signal.SIGCONT)

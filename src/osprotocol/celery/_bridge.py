@@ -120,7 +120,7 @@ class Bridge:
         """Wait for Celery's worker, and define its tasks. Call it before the client connects."""
         ready = await self.celery.wait_until_ready()
         self.pool_size, self.queues = ready.pool_size, [*map(name_for, ready.queues), OWN_QUEUE]
-        self._can_prefetch, self.description = ready.can_prefetch, ready.description
+        self._can_prefetch, self.description = ready.is_prefork, ready.description
         self._jobs: list[asyncio.Task[None]] = []
         self._client: asyncio.Future[Client] = asyncio.Future()
         self._revocations = Feed(

@@ -35,7 +35,7 @@ class Ready(NamedTuple):
     pool_size: int
     queues: list[str]
     tasks: dict[str, tuple[bool, float]]
-    can_prefetch: bool
+    is_prefork: bool
     description: dict[str, Any]
 
 
@@ -52,7 +52,11 @@ class CeleryProcess:
         self._numbers = itertools.count(1)
         self._outcomes: dict[int, asyncio.Future[Outcome]] = {}
         self._is_closing = False
-        self.pulse = Pulse()
+        self._is_prefork = True
+        self.pulse = Pulse(self._has_task_in_main_process)
+
+    def _has_task_in_main_process(self) -> bool:
+        return not self._is_prefork and bool(self._outcomes)
 
     async def wait_until_ready(self) -> Ready:
         """Wait until it takes tasks."""
@@ -62,6 +66,7 @@ class CeleryProcess:
         except EOFError:
             problem = f"Celery's worker ended at its start with code {self._process.wait()}; see its output above"
             raise InvalidOptionError("--celery", problem) from None
+        self._is_prefork = ready.is_prefork
         self._reading = asyncio.create_task(self._read())
         return ready
 

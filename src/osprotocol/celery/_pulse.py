@@ -11,15 +11,21 @@ _SILENT_S = 5
 _FROZEN_S = 30
 """From then on, its probes fail."""
 
+_log = logging.getLogger("osprotocol")
+
 
 class Pulse:
     """Counts the beats that Celery's worker has missed. A clock would also count while this process is held up.
+
+    Args:
+        may_hold_gil: returns whether a task runs in Celery's main process, where it can keep the beats from being sent.
 
     Attributes:
         on_change: called when `is_silent` has changed.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, may_hold_gil: Callable[[], bool]) -> None:
+        self._may_hold_gil = may_hold_gil
         self._silent_s = 0
         self.on_change: Callable[[], None] = lambda: None
 
@@ -35,13 +41,23 @@ class Pulse:
         if self._silent_s == _SILENT_S:
             self.on_change()
         if self._silent_s == _FROZEN_S:
-            logging.getLogger("osprotocol").error("%s, so this worker takes no tasks; restart it", self.problem())
+            self._log_problem()
         return BEAT_S
+
+    def _log_problem(self) -> None:
+        if self._may_hold_gil():
+            _log.warning("%s, so this worker takes no tasks; a running task may hold the GIL", self.readiness_problem())
+        else:
+            _log.error("%s, so this worker takes no tasks; restart it", self.readiness_problem())
 
     def is_silent(self) -> bool:
         """Return whether Celery's worker has missed several beats."""
         return self._silent_s >= _SILENT_S
 
-    def problem(self) -> str | None:
+    def liveness_problem(self) -> str | None:
         """Return why the worker should be restarted, if it should. From any thread."""
+        return None if self._may_hold_gil() else self.readiness_problem()
+
+    def readiness_problem(self) -> str | None:
+        """Return why the worker is not ready, if it is not. From any thread."""
         return f"Celery's worker has not responded for {self._silent_s} s" if self._silent_s >= _FROZEN_S else None

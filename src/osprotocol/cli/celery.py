@@ -66,7 +66,8 @@ async def attach_bridge(bridge: Bridge, client: Client, probes: HealthServer | N
     """Connect a bridge to the worker that has just started, whose health then includes Celery's."""
     engine, pulse = embedded_engine_of(client), bridge.celery.pulse
     if probes is not None:
-        probes.child_problem = pulse.problem
+        probes.child_liveness_problem = pulse.liveness_problem
+        probes.child_readiness_problem = pulse.readiness_problem
     assert engine.router.membership is not None, "the client is a worker"
     await engine.router.membership.add_celery(bridge.description, pulse.is_silent)
     slots = engine.worker.threads.slots

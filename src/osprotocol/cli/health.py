@@ -52,7 +52,8 @@ class HealthServer:
         stalled_s: after how long a blocked event loop is a failure.
 
     Attributes:
-        child_problem: returns why a process that the worker needs should be restarted, if it should.
+        child_liveness_problem: returns why a process that the worker needs should be restarted, if it should.
+        child_readiness_problem: returns why that process takes no work, if it does not.
 
     Raises:
         CommandError: it cannot listen there.
@@ -60,7 +61,8 @@ class HealthServer:
 
     def __init__(self, host: str, port: int, stalled_s: float = limits.STALLED_WORKER_MS / 1_000) -> None:
         self._stalled_s = stalled_s
-        self.child_problem: Callable[[], str | None] = lambda: None
+        self.child_liveness_problem: Callable[[], str | None] = lambda: None
+        self.child_readiness_problem: Callable[[], str | None] = lambda: None
         self._loop = asyncio.get_running_loop()
         self._engine: EmbeddedEngine | None = None
         self._readiness = Readiness(_log)
@@ -98,7 +100,7 @@ class HealthServer:
         blocked_s = monotonic_s() - self._turned_at
         if self._engine is not None and blocked_s > self._stalled_s:
             return f"the event loop has been blocked for {blocked_s:.0f} s"
-        return self.child_problem()
+        return self.child_liveness_problem()
 
     def readiness_problem(self) -> str | None:
         """Return why the worker takes no runs now. The details of a database error go to the log only."""
@@ -109,7 +111,7 @@ class HealthServer:
             return "stopping"
         if engine.worker.threads.is_exhausted:
             return "too many abandoned threads"
-        return self.liveness_problem() or self._database_problem(engine)
+        return self.liveness_problem() or self.child_readiness_problem() or self._database_problem(engine)
 
     def _database_problem(self, engine: EmbeddedEngine) -> str | None:
         check = asyncio.run_coroutine_threadsafe(self._readiness.problems(engine.problems), self._loop)
