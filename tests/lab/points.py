@@ -73,7 +73,7 @@ CALLS = (
     Call("a step executes", Try, "execute"),
     Call("a record is queued", Journal, "record"),
     Call("a command is queued", WriteBuffer, "send"),
-    Call("a retry of a step is judged", steps, "tries_again"),
+    Call("a retry of a step is judged", steps, "plan_retry"),
     Call("a child is started", children, "_start"),
     Call("a child's outcome is read", child_outcomes, "read_outcomes"),
     Call("the logs are flushed", RunLogs, "flush"),

@@ -251,3 +251,16 @@ def fail_with_own_text(item: str) -> None:
 def break_off() -> None:
     current_step().send("half")
     raise ConnectionError("lost")
+
+
+@step(process=True, retry=1)
+def lock_and_fail_once(path: str) -> int:
+    import fcntl
+    import gc
+
+    gc.disable()
+    lock, error = Path(path).open("w"), ConnectionError("busy")  # noqa: SIM115 - left to the end of the function
+    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    if current_step().attempt == 1:
+        raise error
+    return current_step().attempt

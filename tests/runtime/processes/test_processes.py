@@ -260,3 +260,9 @@ async def test_verify_executes_the_step_in_processes() -> None:
 @pytest.mark.slow
 async def test_verify_calls_a_stand_in_in_a_thread() -> None:
     assert await testing.Verifier(stand_ins={steps.pid: lambda: 7}).verify(calls, "pid", []) == 7
+
+
+@pytest.mark.slow
+async def test_a_failed_try_leaves_no_lock_in_its_process(marker: Path) -> None:
+    async with testing.connect():
+        assert await (await calls.start("lock_and_fail_once", [str(marker)])).result == 2

@@ -25,6 +25,7 @@ from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
+from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.abandoned_threads import report_running_steps
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses
@@ -69,7 +70,13 @@ class Completer:
         self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.out.storable(dumped[0])))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
-        """End an attempt whose code raised."""
+        """End an attempt whose code raised, and release the variables of that code."""
+        try:
+            await self._record_error(attempt, error)
+        finally:
+            clear_finished_frames(error)
+
+    async def _record_error(self, attempt: Attempt, error: BaseException) -> None:
         if isinstance(error, Unwind):
             return  # the store failed, or the run is no longer ours
         if attempt.cancellation.is_delivered:

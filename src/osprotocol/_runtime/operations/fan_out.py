@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import traceback
 from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
 from contextvars import copy_context
@@ -20,6 +19,7 @@ from osprotocol._runtime.core.groups import stop
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.failures import is_terminal, summary_of
+from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol.errors import ChildFailedError, LimitExceededError, PartialFailureError, StepFailedError
@@ -123,7 +123,7 @@ class FanOut(BranchGroup):
         except (BranchStopped, Unwind) as signal:
             self._is_interrupted = True
             # Release the operations that the code called and never awaited now, while that is not a misuse.
-            traceback.clear_frames(signal.__traceback__)
+            clear_finished_frames(signal)
             signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
         except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
             self.outcomes[number] = error
@@ -189,7 +189,7 @@ class FanOut(BranchGroup):
     def _note_stopped_by(self, branch: Branch, error: BaseException) -> None:
         """Handle the error with which the code of a stopped branch ends. Its group does not raise it."""
         self._is_interrupted = True
-        traceback.clear_frames(error.__traceback__)  # as for `BranchStopped`
+        clear_finished_frames(error)  # as for `BranchStopped`
         if self.failure is not None and not self.is_race:
             vars(self.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(self.failure)}))
         if branch.cancelled_at and isinstance(error, Exception):

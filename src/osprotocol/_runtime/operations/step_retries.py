@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_MS
@@ -32,21 +32,40 @@ NOT_BEFORE = "__osp_delay_us__"
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
 
 
-async def tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
-    """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
+class PlannedRetry(NamedTuple):
+    """A retry delay that the journal has.
+
+    Attributes:
+        failed_at: when the try before it failed.
+        data: the value of its record.
+        event: the number of its record's event.
+    """
+
+    failed_at: int
+    data: dict[str, Any]
+    event: int
+
+
+async def plan_retry(call: StepCall, error: Exception, failures: int, trace: str | None) -> PlannedRetry | None:
+    """Log a failed try. If the step is to be tried again, journal and return the delay, for `wait_for_retry`."""
     retry = call.definition.options.retry
     _log_failed_try(call, error, failures, trace)
     is_final = isinstance(error, _NEVER_RETRIED) or debugger.is_quit(error)
     if retry is None or failures > retry.attempts or is_final:
-        return False
+        return None
     delay_us = await _delay_us_after(call.attempt, retry, error, failures)
     if delay_us is None:
-        return False
+        return None
     if not call.rewind(error):
         call.attempt.claim.log("warning", f"step {call.name} is {call.remark}", (call.name, call.position))
-        return False
-    await _record_and_wait(call, retry, error, failures, delay_us)
-    return True
+        return None
+    return await _record_retry(call, retry, error, failures, delay_us)
+
+
+def has_error_callbacks(call: StepCall) -> bool:
+    """Return whether `plan_retry` may show an error to the user's code."""
+    retry = call.definition.options.retry
+    return retry is not None and (retry.should_retry is not None or retry.on_retry is not None)
 
 
 async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, failures: int) -> int | None:
@@ -61,7 +80,7 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
     return max(backoff_us(retry, failures, attempt.worker.ids.fraction()), least_us)
 
 
-async def _record_and_wait(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> None:
+async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> PlannedRetry:
     attempt = call.attempt
     until = attempt.worker.clock.now() + delay_us
     data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.claim.state.paused_us}
@@ -69,10 +88,16 @@ async def _record_and_wait(call: StepCall, retry: Retry, error: Exception, failu
         data[KEY] = call.key
     with _retrying(call, until - delay_us, data):
         attempt.journal.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
-        paused_us, event = attempt.claim.state.paused_us, attempt.claim.seen + 1
+        planned = PlannedRetry(until - delay_us, data, attempt.claim.seen + 1)
         if retry.on_retry is not None:
             await attempt.worker.call_back(attempt.claim.key, "on_retry", retry.on_retry, error, failures)
-        await _delay(call, until, paused_us, event)
+    return planned
+
+
+async def wait_for_retry(call: StepCall, planned: PlannedRetry) -> None:
+    """Wait until the next try is due."""
+    with _retrying(call, planned.failed_at, planned.data):
+        await _delay(call, planned.data["until"], planned.data["paused"], planned.event)
 
 
 async def finish_retry_delay(call: StepCall, retrying: Event) -> None:

@@ -22,11 +22,13 @@ from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.abandoned_threads import report_thread
 from osprotocol._runtime.operations.discarded_results import warn_earlier_retry
 from osprotocol._runtime.operations.interruption import is_worker_stopping, may_come_from_sigterm, wait_for_stop_notice
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_retries import has_error_callbacks
 from osprotocol._runtime.operations.step_start import withdraw_start
 from osprotocol._runtime.signals import StoppedEarly, Unwind
 from osprotocol._values.inspection.kinds import SCALARS
@@ -315,24 +317,38 @@ class Try:
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         definition = self._call.definition
         function, args, kwargs = step.call
-        busy_since = self._call.attempt.worker.threads.busy_since
-        thread = threading.get_native_id()
-        busy_since[thread] = self.started_at
+        threads, thread = self._call.attempt.worker.threads, threading.get_native_id()
+        threads.busy_since[thread] = self.started_at
         value = None
         try:
             value = variables.run(function, *args, **kwargs)
             # A cursor belongs to its thread, and a generator may block.
             is_read = type(value) in SCALARS or isinstance(value, Coroutine)
             return value if is_read else variables.run(definition.result.drain, value)
-        except StopIteration as stop:
-            # A future cannot carry it: it would silently end the awaiting coroutine.
-            raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
+        except BaseException as error:
+            self._clean_up_thread(error)
+            if isinstance(error, StopIteration):  # a future cannot carry it: it would silently end the coroutine
+                raise RuntimeError(f"the step raised StopIteration({error.value!r})") from error
+            raise
         finally:
             if definition.options.timeout is not None and not isinstance(value, Coroutine):
                 step._note_return()
-            del busy_since[thread]
+            del threads.busy_since[thread]
+            if step.is_told_to_stop:
+                threads.retire_current()
             if not has_django and DJANGO in sys.modules:
                 close()  # the step itself has set Django up
+
+    def _clean_up_thread(self, error: BaseException) -> None:
+        """In the thread of a function that raised, leave nothing of it behind that nobody will look at.
+
+        The event loop clears the frames too, but by then a burst of failures has piled up its variables.
+        """
+        self._call.attempt.worker.threads.retire_current()
+        # The traceback of a `NameError` suggests a variable with a similar name.
+        needs_variables = has_error_callbacks(self._call) or isinstance(error, NameError)
+        if not needs_variables:
+            clear_finished_frames(error)
 
     def _abandon(self, future: asyncio.Future[Any]) -> None:
         """Leave the thread running. Its outcome is recorded late, and only a retry can use it."""
@@ -361,6 +377,7 @@ class Try:
             return
         if error is not None:
             entry = self.failure_entry(error)
+            clear_finished_frames(error)
         else:
             try:
                 entry = call.result_entry(call.definition.result.dump(done.result())[0], self.started_at)

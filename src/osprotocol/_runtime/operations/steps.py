@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NoReturn
+from typing import Any, NamedTuple, NoReturn, TypeGuard
 
 from osprotocol._definition.hooks import step_hooks
 from osprotocol._foundation.platform import check_posix
@@ -17,13 +18,14 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.failures import traceback_of
+from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
-from osprotocol._runtime.operations.step_retries import tries_again
+from osprotocol._runtime.operations.step_retries import PlannedRetry, plan_retry, wait_for_retry
 from osprotocol._runtime.operations.step_reuse import reuse_earlier_work
 from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
 from osprotocol._runtime.operations.step_try import Ending, Try
@@ -125,9 +127,16 @@ def _result_of(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool 
     raise failure_of(call, decode(outcome.value))
 
 
+class _Failure(NamedTuple):
+    """What remains of the error with which a step fails for good: its record, and a redacted copy for the log."""
+
+    info: dict[str, Any]
+    copy: BaseException
+
+
 async def execute_tries(call: StepCall, failures: int) -> Any:
     """Try a step until it finishes or fails for good."""
-    attempt = call.attempt
+    attempt, handled_by_workflow = call.attempt, sys.exception()
     slots = await _prepare(call)
     while True:
         if not begins_at_once(call, slots) and (denied := await wait_to_begin(call, slots)) is not None:
@@ -135,18 +144,13 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
         current = Try(call, slots, failures + 1)
         try:
             data, result = await current.execute()
-        except NotAwaitedError:
-            raise  # its code misused the context: repaired code executes it again
-        except Exception as error:  # noqa: BLE001 - the user's code may raise anything
-            is_cut_off = current.ending(error) is Ending.CUT_OFF
-            if is_cut_off and await _leaves_no_outcome(call, current, error):
-                continue
-            failures += 1
-            trace = _trace_of_try(call, error, failures)
-            if await tries_again(call, error, failures, trace):
-                continue
-            info = {**record_of_failure(call, error, failures), "traceback": trace, CUT_OFF: is_cut_off}
-            copy = redacted_copy(error)
+        except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
+            try:
+                if not _is_step_error(error):
+                    raise
+                verdict = await _judge_error(call, current, error, failures + 1)
+            finally:
+                clear_finished_frames(error, spared=handled_by_workflow)  # a retry may need the locks that they hold
         else:
             outcome = call.result_entry(data, current.started_at)
             if current.is_cancelled:
@@ -155,8 +159,29 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
                 await attempt.await_turn(call.branch, outcome)
             await attempt.journal.conclude(call.branch, outcome)
             return result
-        # Outside the handler, so that the error has no `__context__`, as on replay.
-        await _fail(call, info, current.started_at, copy)
+        # Outside the handler, so that the error is released, and the workflow's has no `__context__`, as on replay.
+        if isinstance(verdict, _Failure):
+            await _fail(call, verdict.info, current.started_at, verdict.copy)
+        if verdict is not None:
+            failures += 1
+            await wait_for_retry(call, verdict)
+
+
+def _is_step_error(error: BaseException) -> TypeGuard[Exception]:
+    """Return False for a cancel or a signal, and for a misuse of the context, which repaired code executes again."""
+    return isinstance(error, Exception) and not isinstance(error, NotAwaitedError)
+
+
+async def _judge_error(call: StepCall, failed: Try, error: Exception, failures: int) -> _Failure | PlannedRetry | None:
+    """Return what follows a try that raised; None if it does not count. `failures` includes this one."""
+    is_cut_off = failed.ending(error) is Ending.CUT_OFF
+    if is_cut_off and await _leaves_no_outcome(call, failed, error):
+        return None
+    trace = _trace_of_try(call, error, failures)
+    if (retry := await plan_retry(call, error, failures, trace)) is not None:
+        return retry
+    info = {**record_of_failure(call, error, failures), "traceback": trace, CUT_OFF: is_cut_off}
+    return _Failure(info, redacted_copy(error))
 
 
 async def _prepare(call: StepCall) -> Slots | None:

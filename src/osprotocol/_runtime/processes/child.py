@@ -21,6 +21,7 @@ from osprotocol._definition.options import StepOptions
 from osprotocol._foundation.exit import flush_output
 from osprotocol._runtime import django_connections
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
+from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.processes.calls import Call, load_call
 from osprotocol._runtime.processes.django_setup import set_up_django
 from osprotocol._runtime.processes.exceptions import pack_error
@@ -95,6 +96,7 @@ class _Executor:
                 outcome = "returned", *variables.run(self._call, definition, call)
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
             outcome = "raised", pack_error(_as_failure(error))
+            clear_finished_frames(error)
         flush_output()
         if self._events.is_forked:
             os._exit(0)  # the step has forked, and this copy must not take calls

@@ -68,6 +68,7 @@ class StepThreads(Executor):
         self._waking = 0
         self._is_next_urgent = self._is_settling = False
         self._threads: set[threading.Thread] = set()
+        self._retiring: set[int] = set()
 
     @property
     def native_ids(self) -> list[int | None]:
@@ -77,6 +78,10 @@ class StepThreads(Executor):
     def hurry_next(self) -> None:
         """Give the next call a thread at once, because its timeout is running."""
         self._is_next_urgent = True
+
+    def retire_current(self) -> None:
+        """End the calling thread after its call, whose thread-local state may be broken or hold unfinished work."""
+        self._retiring.add(threading.get_ident())
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
         """Call a function in a thread. Returns a future of the loop, which `run_in_executor` passes on."""
@@ -100,16 +105,16 @@ class StepThreads(Executor):
 
     def _start_thread(self, is_patient: bool) -> None:
         thread = threading.Thread(target=self._work, args=(is_patient,), name="osprotocol-step", daemon=True)
+        self._threads.add(thread)  # first, because it may have ended by the time `start` returns
         try:
             thread.start()
         except RuntimeError as error:  # the system allows no more threads
+            self._threads.discard(thread)
             with self._lock:
                 self._waking -= 1
                 if self._jobs:
                     self._outcomes.append((self._jobs.pop()[0], None, error))
             self._wake_loop()
-        else:
-            self._threads.add(thread)
 
     def _work(self, is_patient: bool) -> None:
         # New threads inherit this flag, and Python must wait for those that a step starts, as it does elsewhere.
@@ -130,7 +135,7 @@ class StepThreads(Executor):
         self._threads.discard(thread)
 
     def _do_all(self, wakeup: SimpleQueue[bool]) -> bool:
-        """Run jobs until there are none. Return whether the thread is kept."""
+        """Run jobs until there are none, or until one retires the thread. Return whether the thread is kept."""
         woken = 1
         while True:
             with self._lock:
@@ -145,12 +150,18 @@ class StepThreads(Executor):
             if job is None:
                 return stays
             self._call(*job)
+            if self._retiring and threading.get_ident() in self._retiring:
+                del job  # the error's traceback leads to this frame
+                self._retiring.remove(threading.get_ident())
+                self._wake_loop()
+                return False
 
     def _call(self, future: asyncio.Future[Any], function: Callable[[], Any]) -> None:
         try:
             self._outcomes.append((future, function(), None))
         except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
             self._outcomes.append((future, None, error))
+            del future, function  # as in `_do_all`
 
     def _wake_loop(self) -> None:
         if self._outcomes and not self._is_settling:
@@ -174,7 +185,7 @@ class StepThreads(Executor):
         with self._lock:
             idle, self._idle, self._size = self._idle, [], 0
             self._waking += len(idle)
-        threads = list(self._threads) if wait else []
+        threads = [thread for thread in list(self._threads) if wait and thread.is_alive()]
         for wakeup in idle:
             wakeup.put(False)
         for thread in threads:
