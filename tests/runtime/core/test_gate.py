@@ -30,10 +30,10 @@ async def test_only_lasting_reasons_keep_outcomes_back(reason):
 
 
 @pytest.mark.parametrize("reason", REASONS)
-async def test_a_run_may_finish_only_if_nothing_but_its_queue_is_paused(reason):
+async def test_a_run_may_finish_only_in_a_paused_queue_or_a_stopping_worker(reason):
     (gate := Rig().gate).hold("queue")
     gate.hold(reason)
-    assert gate.lets_finish == (reason == "queue")
+    assert gate.lets_finish == (reason in ("queue", "shutdown"))
 
 
 async def test_a_resume_lifts_only_the_hold_of_the_run():

@@ -18,6 +18,8 @@ Reason: TypeAlias = Hold | Literal["shutdown", "cancel", "spreading", "mismatch"
 tasks of a `ctx.host`; its code does not fit the journal; it is only replayed, for `osp check`; `osp run` asks
 what to do after Ctrl-C; it ends as soon as the undos of its sagas have run."""
 _PAUSES = frozenset((*get_args(Hold), "shutdown"))
+_ONLY_STOP_STARTS = frozenset(("queue", "shutdown"))
+"""In a paused queue or a stopping worker, a run may end if it needs no further step."""
 _NONE: frozenset[Reason] = frozenset()
 QUIET_ROUNDS = 25
 """An outcome spreads between tasks within a few loop iterations, however busy the machine is."""
@@ -143,8 +145,8 @@ class Gate:
 
     @property
     def lets_finish(self) -> bool:
-        """Whether code may see the outcome of its step in spite of the holds: in a paused queue, a run may end."""
-        return self.holds == {"queue"} and not self.waiting
+        """Whether code may see the outcome of its step in spite of the holds, so that its run can end."""
+        return self.holds <= _ONLY_STOP_STARTS and not self.waiting
 
     def enqueue(self, branch: Branch | None = None) -> Wait:
         """Return a wait that `admit` resolves."""
