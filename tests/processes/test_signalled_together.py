@@ -64,6 +64,7 @@ async def job(ctx: Context) -> list[int]:
 
 if __name__ == "__main__":
     subprocess.Popen = Terminated
+    signal.signal(signal.SIGTERM, lambda *_: None)  # a host that may stop its worker much later
     print(osprotocol.run(job))
 """
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._foundation.exit import CLEANUP_S, process_exit
 from osprotocol._foundation.platform import STOP_SIGNALS, at_fork
-from osprotocol._runtime.operations.interruption import note_interruption
+from osprotocol._runtime.operations.interruption import is_interrupted, note_interruption
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
@@ -43,6 +43,13 @@ def stop_on_sigterm(engine: EmbeddedEngine) -> None:
         _engines.append(engine)
         if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
             set_handler(signal.SIGTERM, _on_sigterm)
+        engine.worker.processes.is_sure_of_no_sigterm = _is_sure_of_no_sigterm
+
+
+def _is_sure_of_no_sigterm() -> bool:
+    """A host with its own handler, such as a web server, may stop its worker long after the signal."""
+    is_handled_by_us = signal.getsignal(signal.SIGTERM) == _ours.get(signal.SIGTERM, _on_sigterm)
+    return is_handled_by_us and not is_interrupted()
 
 
 def forget(engine: object) -> None:

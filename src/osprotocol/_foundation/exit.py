@@ -13,6 +13,8 @@ from osprotocol._foundation.platform import system
 
 CLEANUP_S: Final = 3.0
 """The time for the last commits and for `atexit` functions, after the grace time."""
+STOP_NOTICE_S: Final = 2.0
+"""How much later than a step's process the worker may learn of a signal that was sent to both."""
 _STDERR = 2
 
 

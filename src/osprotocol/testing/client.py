@@ -204,7 +204,7 @@ async def drop(engine: Any) -> None:
     await engine.readers.close()
     await engine.writer.close()
     engine.worker.threads.shutdown(wait=False)
-    await engine.worker.processes.close(is_orderly=False)
+    await engine.worker.processes.close()
     engine._closed = True
     engine.store.close()
     await engine.lifespans.leave()

@@ -30,7 +30,7 @@ class Shutdown:
 
     def __init__(self, worker: Worker, grace_s: float) -> None:
         self._worker = worker
-        self.grace_s = grace_s
+        self.grace_s = worker.processes.grace_s = grace_s
         self.keeps_runs = False
         self._deadline_s: float | None = None
         self._programs: StepPrograms | None = None
@@ -60,6 +60,7 @@ class Shutdown:
             worker.store.set_close_timeout(self.grace_s)
         worker.accepts = False
         worker.park_runs()
+        worker.processes.drain()
 
     async def finish(self) -> None:
         """Wait for the running steps until the deadline, then abandon them."""
@@ -85,7 +86,7 @@ class Shutdown:
             await asyncio.wait(stuck, timeout=min(self.left_s, _LAST_S))
         worker.running.parts.close()
         worker.threads.shutdown(wait=False)
-        await worker.processes.close()
+        await worker.processes.close(self.left_s)
         process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
 
     def close_store(self) -> None:

@@ -5,21 +5,25 @@ from __future__ import annotations
 import asyncio
 from concurrent.futures import BrokenExecutor
 
+from osprotocol._foundation.exit import STOP_NOTICE_S
 from osprotocol._foundation.platform import system
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.redacted_errors import chain_of
 
-STOP_NOTICE_S = 2.0
-"""How much later than a step's process the worker may learn of a signal that was sent to both."""
 _CHECK_EVERY_S = 0.05
 
 _is_interrupted = False
 
 
-def note_interruption(is_interrupted: bool = True) -> None:
+def note_interruption(has_signal: bool = True) -> None:
     """Note that this process received a signal and exits soon; with False, that its user chose to continue."""
     global _is_interrupted
-    _is_interrupted = is_interrupted
+    _is_interrupted = has_signal
+
+
+def is_interrupted() -> bool:
+    """Return what `note_interruption` has noted."""
+    return _is_interrupted
 
 
 def is_worker_stopping(attempt: Attempt) -> bool:

@@ -8,53 +8,29 @@ from __future__ import annotations
 import faulthandler
 import os
 import signal
-import threading
 from contextlib import suppress
 
-from osprotocol._foundation.platform import at_fork
+from osprotocol._runtime.processes.sigterm import report_sigterm
 
 
-def main(requests: int, events: int, lifeline: int) -> None:
+def main(requests: int, events: int, lifeline: int, sigterms: int) -> None:
     """Execute steps until the worker closes `requests`.
 
     Args:
         requests: the socket for calls.
         events: the socket for what they report.
         lifeline: a socket to which the worker never writes. It gets the traceback of a fatal signal.
+        sigterms: the socket that gets the traceback of each SIGTERM.
     """
-    for descriptor in (requests, events, lifeline):
+    for descriptor in (requests, events, lifeline, sigterms):
         os.set_inheritable(descriptor, False)
-    _start_guard(lifeline, unused=(0, 1, 2, requests, events))
-    _outlast_sigterm()
+    _start_guard(lifeline, unused=(0, 1, 2, requests, events, sigterms))
+    report_sigterm(sigterms)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # the worker has blocked SIGTERM until here
     faulthandler.enable(lifeline, all_threads=False)
     from osprotocol._runtime.processes.child import serve  # after the fork, which keeps the guard small
 
     serve(requests, events)
-
-
-def _outlast_sigterm() -> None:
-    """Leave it to the worker to stop this process, because a platform may send SIGTERM to every process."""
-    forking = threading.local()
-
-    def ignore(*_: object) -> None:
-        """Unlike ``SIG_IGN``, a handler is not inherited by the programs that a step starts."""
-
-    def block() -> None:
-        # A pool may terminate its process right after the fork, while that still has our handler.
-        forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-
-    def unblock() -> None:
-        signal.pthread_sigmask(signal.SIG_SETMASK, forking.mask)
-
-    def restore_default() -> None:
-        if signal.getsignal(signal.SIGTERM) is ignore:
-            signal.signal(signal.SIGTERM, signal.SIG_DFL)
-        unblock()
-
-    signal.signal(signal.SIGTERM, ignore)
-    signal.siginterrupt(signal.SIGTERM, False)  # C code may not expect EINTR
-    at_fork(before=block, after_in_parent=unblock, after_in_child=restore_default)
 
 
 def _start_guard(lifeline: int, unused: tuple[int, ...]) -> None:

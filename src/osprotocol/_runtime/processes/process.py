@@ -23,8 +23,8 @@ from osprotocol._foundation.platform import at_fork
 from osprotocol._runtime.processes.messages import Event, Reader, frame, write
 
 _BOOT = (
-    "import sys; sys.path[:] = sys.argv[4:]; "
-    "from osprotocol._runtime.processes.guard import main; main(*map(int, sys.argv[1:4]))"
+    "import sys; sys.path[:] = sys.argv[5:]; "
+    "from osprotocol._runtime.processes.guard import main; main(*map(int, sys.argv[1:5]))"
 )
 _CHECK_MS = 500
 _POLL_S = 0.001
@@ -59,6 +59,7 @@ class StepProcess:
 
     Args:
         on_event: called on the process's thread. What it returns, unless None, is sent back.
+        on_sigterm: called on that thread when the process has got a SIGTERM, which does not end it.
 
     Attributes:
         ended: done when the process and its whole group are dead, and all of its events were handled.
@@ -67,21 +68,23 @@ class StepProcess:
         OSError: it cannot be started.
     """
 
-    def __init__(self, on_event: Callable[[Event], object]) -> None:
+    def __init__(self, on_event: Callable[[Event], object], on_sigterm: Callable[[], None]) -> None:
         from multiprocessing.spawn import get_executable  # `set_executable` helps where Python is embedded
 
-        self._on_event = on_event
+        self._on_event, self._on_sigterm = on_event, on_sigterm
+        self._stack_at_sigterm = b""
+        self._is_terminated = False
         self.ended: Future[Exit] = Future()
         self.ended.set_running_or_notify_cancel()  # nobody who waits for it can cancel it
         with ExitStack() as ours, ExitStack() as theirs:
             pairs = []
-            for _ in range(3):
+            for _ in range(4):
                 own, other = socket.socketpair()
                 pairs.append((ours.enter_context(own), theirs.enter_context(other).fileno()))
                 _sockets.update((own, other))
                 own.setblocking(True)  # whatever `socket.setdefaulttimeout` says
                 other.setblocking(True)
-            (self._requests, self._events, self._lifeline), passed = zip(*pairs, strict=True)
+            (self._requests, self._events, self._lifeline, self._sigterms), passed = zip(*pairs, strict=True)
             self._requests.setblocking(False)
             flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
             # The process inherits the mask, and so outlasts a SIGTERM that comes before it has a handler.
@@ -111,12 +114,22 @@ class StepProcess:
             self._requests.send(frame(error))
             self._popen.send_signal(signal.SIGUSR1)
 
-    def kill_after(self, seconds: float) -> None:
-        """Kill the process and its group if they still live then, even while the event loop is blocked."""
-        timer = threading.Timer(seconds, self.kill)
+    @property
+    def pid(self) -> int:
+        """The id of the process and of its group."""
+        return self._popen.pid
+
+    def unless_ended_after(self, seconds: float, action: Callable[[], None]) -> None:
+        """Call a function in a thread if the process still lives then, even while the event loop is blocked."""
+        timer = threading.Timer(seconds, action)
         timer.daemon = True
         timer.start()
         self.ended.add_done_callback(lambda _: timer.cancel())
+
+    def terminate(self) -> None:
+        """Kill the process for the SIGTERM that it has reported. `ended` names that signal."""
+        self._is_terminated = True
+        self.kill()
 
     def kill(self) -> None:
         """Kill the process and its group, without waiting. From any thread."""
@@ -134,11 +147,18 @@ class StepProcess:
     def _supervise(self) -> None:
         readable = select.poll()
         readable.register(self._events, select.POLLIN)
+        readable.register(self._sigterms, select.POLLIN)
+
+        def has_event(timeout_ms: int) -> bool:
+            ready = dict(readable.poll(timeout_ms))
+            if self._sigterms.fileno() in ready and not self._read_sigterm():
+                readable.unregister(self._sigterms)
+            return self._events.fileno() in ready
 
         def wait() -> bool:
-            while not readable.poll(_CHECK_MS):
+            while not has_event(_CHECK_MS):
                 if self._popen.poll() is not None:  # what C code has forked may keep the socket open
-                    return bool(readable.poll(0))
+                    return has_event(0)
             return True
 
         reader = Reader(self._events.fileno(), wait)
@@ -149,6 +169,17 @@ class StepProcess:
             pass
         finally:
             self.ended.set_result(self._reap())
+
+    def _read_sigterm(self) -> bool:
+        """Read a part of the stack with which the process reports a SIGTERM. Return False if the socket is closed."""
+        try:
+            part = self._sigterms.recv(_FAULT_BYTES)
+        except ConnectionError:
+            return False
+        if part and not self._stack_at_sigterm:
+            self._on_sigterm()
+        self._stack_at_sigterm = (self._stack_at_sigterm + part)[:_FAULT_BYTES]
+        return bool(part)
 
     def _handle(self, event: Event) -> None:
         try:
@@ -174,6 +205,9 @@ class StepProcess:
             fault = self._lifeline.recv(_FAULT_BYTES, socket.MSG_DONTWAIT)
         self._events.close()
         self._lifeline.close()
+        self._sigterms.close()
+        if self._is_terminated and code == -signal.SIGKILL:
+            code, fault = -signal.SIGTERM, self._stack_at_sigterm
         return Exit(code, fault.decode(errors="replace").strip())
 
 

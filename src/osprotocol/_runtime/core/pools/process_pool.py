@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import logging
 import math
 import os
-from collections.abc import Container, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._foundation.exit import STOP_NOTICE_S
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.pools.slots import Slots
 
@@ -21,9 +24,10 @@ if TYPE_CHECKING:
 
 _KILL_S = 2.0
 """The event loop waits no longer for killed processes. One that is stuck in the kernel executes nothing more."""
-_EXIT_S = 1.0
-"""Idle processes have this long for their `atexit` functions."""
+_LEAST_EXIT_S, _MOST_EXIT_S = 1.0, 30.0
+"""Within these bounds, a process has the worker's grace period for its `atexit` functions and threads."""
 _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
+_log = logging.getLogger("osprotocol")
 
 
 def count_cores() -> int:
@@ -47,6 +51,8 @@ class StepProcesses:
         busy: the processes that execute a call, by the branch that waits for it.
         target: the worker's database.
         recycle: the number of calls after which a process is replaced; None for never.
+        grace_s: the worker's grace period.
+        is_sure_of_no_sigterm: returns True if the worker has got no SIGTERM, and would have noticed one at once.
     """
 
     def __init__(self) -> None:
@@ -54,6 +60,9 @@ class StepProcesses:
         self.busy: dict[Branch, Session] = {}
         self.target: Target | None = None
         self.recycle: int | None = None
+        self.grace_s = 0.0
+        self.is_sure_of_no_sigterm: Callable[[], bool] = lambda: False
+        self._is_draining = False
         self._idle: list[Session] = []
         self._retired: list[Session] = []
 
@@ -66,7 +75,7 @@ class StepProcesses:
         """Return the most recently used idle process, or a new one."""
         from osprotocol._runtime.core.pools.session import Session  # most workers never need it
 
-        session = self.busy[branch] = self._idle.pop() if self._idle else Session(self.target)
+        session = self.busy[branch] = self._idle.pop() if self._idle else Session(self.target, self._on_sigterm)
         return session
 
     def release(self, branch: Branch) -> None:
@@ -74,12 +83,38 @@ class StepProcesses:
         session = self.busy.pop(branch)
         if session.is_stopped or session.process.ended.done():
             session.process.close()
-        elif session.calls == self.recycle:
-            session.process.close()
-            session.process.kill_after(_EXIT_S)
-            self._retired = [session, *(one for one in self._retired if not one.process.ended.done())]
+        elif session.calls == self.recycle or session.has_sigterm or self._is_draining:
+            self._retire(session)
         else:
             self._idle.append(session)
+
+    def _retire(self, session: Session) -> None:
+        """Let a process exit in the usual way, and kill it if that takes too long."""
+        exit_s = min(max(self.grace_s, _LEAST_EXIT_S), _MOST_EXIT_S)
+        session.process.close()
+        session.process.unless_ended_after(exit_s, partial(_kill_overdue, session))
+        self._retired = [session, *(other for other in self._retired if not other.process.ended.done())]
+
+    def drain(self) -> None:
+        """Retire the idle processes now, and the others after their call, because the worker stops."""
+        self._is_draining = True
+        while self._idle:
+            self._retire(self._idle.pop())
+
+    def _on_sigterm(self, session: Session) -> None:
+        """End a process after its SIGTERM, unless a deploy may have sent one to every process."""
+        if not self.is_sure_of_no_sigterm():
+            return
+        session.has_sigterm = True
+        if session in self._idle:
+            self._idle.remove(session)
+            self._retire(session)
+        # On the event loop, whose thread also runs the worker's signal handler, however long it was blocked.
+        asyncio.get_running_loop().call_later(STOP_NOTICE_S, self._terminate_if_alone, session)
+
+    def _terminate_if_alone(self, session: Session) -> None:
+        if self.is_sure_of_no_sigterm():
+            session.process.terminate()
 
     async def stop_steps_of(self, gates: Iterable[Gate], timeout_s: float | None = None) -> None:
         """Let the process steps of runs clean up. The runs begin nothing more, and the caller must make them leave."""
@@ -105,17 +140,36 @@ class StepProcesses:
             if branch.has_lost:
                 session.stop()
 
-    async def close(self, *, is_orderly: bool = True) -> None:
-        """End all processes. If it `is_orderly`, idle ones get a moment to exit by themselves."""
-        idle, self._idle, self._retired = self._idle + self._retired, [], []
+    async def close(self, left_s: float | None = None) -> None:
+        """End all processes.
+
+        Args:
+            left_s: what remains of the grace period, for those without a call to exit. None kills them at once.
+        """
+        self.drain()
+        exiting, self._retired = self._retired, []
         try:
             _kill(list(self.busy.values()))
-            for session in idle:
-                session.process.close()
-            if idle and is_orderly:
-                await asyncio.wait([asyncio.wrap_future(one.process.ended) for one in idle], timeout=_EXIT_S)
+            if exiting and left_s is not None:
+                ends = [asyncio.wrap_future(session.process.ended) for session in exiting]
+                await asyncio.wait(ends, timeout=max(left_s, _LEAST_EXIT_S))
+                for session in exiting:
+                    _kill_overdue(session)
         finally:
-            _kill(idle)
+            _kill(exiting)
+
+
+def _kill_overdue(session: Session) -> None:
+    """Kill a retired process that has not exited, and say so. From any thread."""
+    if session.is_stopped or session.process.ended.done():
+        return
+    session.kill()
+    _log.warning(
+        "step process %d was killed, because its atexit functions or threads outlasted the time to exit; "
+        "allow up to %g s with --grace or connect(grace=...)",
+        session.process.pid,
+        _MOST_EXIT_S,
+    )
 
 
 def _kill(sessions: list[Session]) -> None:

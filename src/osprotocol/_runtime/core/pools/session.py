@@ -39,23 +39,29 @@ class _Receiver(NamedTuple):
 class Session:
     """A step process, and the calls that it gets one after the other.
 
+    Args:
+        target: the worker's database.
+        on_sigterm: called on the event loop when the process has got its first SIGTERM, which does not end it.
+
     Attributes:
         has_begun: the function of the current call was called.
         is_used: a function was called in this process, so its imports have worked.
         is_stopped: the process is about to end, and the outcome of its call does not count.
         is_withheld: the call ends only when it is cancelled, because its run is about to leave the worker.
+        has_sigterm: it gets no further call, because of a SIGTERM that may be meant for it alone.
         calls: how many it was given.
     """
 
-    def __init__(self, target: Target | None) -> None:
+    def __init__(self, target: Target | None, on_sigterm: Callable[[Session], None]) -> None:
         self.has_begun = self.is_used = self.is_stopped = self.is_withheld = self._is_executing = False
+        self.has_sigterm = False
         self._target = target
         self._loop = asyncio.get_running_loop()
         self.calls = 0
         self._receivers: dict[int, _Receiver] = {}
         self._outcome: asyncio.Future[Event | None] | None = None
         self._on_begin: Callable[[], None] | None = None
-        self.process = StepProcess(self._on_event)
+        self.process = StepProcess(self._on_event, lambda: self._on_loop(on_sigterm, self))
         self.process.ended.add_done_callback(lambda _: self._on_loop(self._finish, None))
 
     async def call(
@@ -116,7 +122,7 @@ class Session:
             self.process.kill()
         elif not was_stopped:
             self.process.interrupt(error or asyncio.CancelledError("the step was stopped"))
-            self.process.kill_after(_CLEANUP_S)
+            self.process.unless_ended_after(_CLEANUP_S, self.process.kill)
 
     def _begin(self) -> None:
         self.has_begun = self.is_used = True
