@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from concurrent.futures import BrokenExecutor
 
-from osprotocol._foundation.exit import STOP_NOTICE_S
+from osprotocol._foundation.exit import STOP_NOTICE_S as STOP_NOTICE_S  # also for the Celery bridge
 from osprotocol._foundation.platform import system
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.redacted_errors import chain_of
