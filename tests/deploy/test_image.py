@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import signal
 import sys
 from contextlib import ExitStack, contextmanager
@@ -66,6 +67,62 @@ def test_the_container_keeps_runs_in_its_volume_as_its_own_user(image):
     with running(image, image.command, {"OSP_PORT": "0"}):
         assert publish(image, {}) == "Ten things about Tokyo"
     assert image.path(".osp/runs.db").stat().st_uid == 10001
+
+
+@pytest.fixture
+def volume(image):
+    """An empty folder with the owner and mode that the image has given it. The image's own returns after the test."""
+    folder, kept = image.path(".osp"), image.path(".kept")
+    built = folder.stat()
+    shutil.move(folder, kept)
+    folder.mkdir()
+    os.chown(folder, built.st_uid, built.st_gid)
+    folder.chmod(built.st_mode)
+    yield folder
+    shutil.rmtree(folder)
+    shutil.move(kept, folder)
+
+
+def apply_fs_group(volume, group):
+    """Do what Kubernetes does to a volume before each start of a pod with `fsGroup`."""
+    for path in (volume, *volume.iterdir()):
+        os.chown(path, -1, group)
+        path.chmod(path.stat().st_mode | (0o2770 if path.is_dir() else 0o660))
+
+
+def assert_starts_twice(image, before_start=lambda: None):
+    """The second start needs the user that was added at the first, or it would not listen."""
+    before_start()
+    image.run(*ADD_USER, stdin="correct horse battery staple\n")
+    before_start()
+    with running(image, image.command, {"OSP_PORT": "0"}):
+        assert publish(image, {}) == "Ten things about Tokyo"
+
+
+@pytest.mark.parametrize("user", ["10001:10001", "54321:54321"])
+def test_the_container_starts_twice_on_an_empty_dir(image, volume, monkeypatch, user):
+    monkeypatch.setattr(image, "user", user)
+    os.chown(volume, 0, 0)
+    volume.chmod(0o777)
+    assert_starts_twice(image)
+
+
+@pytest.mark.parametrize("users", [("10001:2000", "10001:2000"), ("54321:2000", "54322:2000")], ids=["same", "changed"])
+def test_the_container_starts_twice_on_a_volume_of_its_fs_group(image, volume, monkeypatch, users):
+    os.chown(volume, 0, 0)
+    volume.chmod(0o755)
+    left = iter(users)
+
+    def mount():
+        monkeypatch.setattr(image, "user", next(left))
+        apply_fs_group(volume, 2000)
+
+    assert_starts_twice(image, mount)
+
+
+def test_the_container_starts_twice_on_a_new_docker_volume_under_another_uid(image, volume, monkeypatch):
+    monkeypatch.setattr(image, "user", "54321:0")
+    assert_starts_twice(image)
 
 
 def service(name, port_by_default):
