@@ -6,11 +6,12 @@ import logging
 from contextlib import suppress
 from enum import StrEnum
 from types import TracebackType
-from typing import Annotated, Self
+from typing import Annotated, Self, TextIO
 
 import typer
 
 from osprotocol._foundation.exit import process_exit
+from osprotocol._foundation.root_handler import RootHandler, is_printed
 from osprotocol._runtime.own_logging import loggers_reached
 from osprotocol._values.redaction import redact_text
 from osprotocol.cli import output
@@ -48,7 +49,14 @@ LogFormat = Annotated[
 ]
 
 
-class _StderrHandler(logging.Handler):
+class _JsonHandler(RootHandler, logging.StreamHandler[TextIO]):
+    """Writes the records that no other handler has printed. `json_log` makes every stream handler write JSON."""
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        return not is_printed(record)
+
+
+class _StderrHandler(RootHandler):
     """Writes records to the current standard error, which a progress bar may have replaced."""
 
     def __init__(self, log_format: str) -> None:
@@ -56,9 +64,13 @@ class _StderrHandler(logging.Handler):
         self.setFormatter(logging.Formatter(log_format))
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Outside runs, leave a record to the program's handlers if it reaches any, as ``lastResort`` does."""
-        loggers = [] if hasattr(record, "run_id") else loggers_reached(logging.getLogger(record.name))
-        return all(handler is self for one in loggers for handler in one.handlers) and bool(super().filter(record))
+        """Pass a run's record unless it is printed, and another only if it reaches no handler, like ``lastResort``."""
+        if is_printed(record):
+            return False
+        if hasattr(record, "run_id"):
+            return True
+        loggers = loggers_reached(logging.getLogger(record.name))
+        return all(handler is self for logger in loggers for handler in logger.handlers)
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write the record."""
@@ -73,8 +85,8 @@ class _StderrHandler(logging.Handler):
 
 def show_warnings() -> logging.Handler:
     """Print warnings and errors with a timestamp, unless the loaded program configured logging. Return the handler."""
-    is_json = output.log_line is not None  # then a record is written once, however many handlers it reaches
-    handler = logging.StreamHandler() if is_json else _StderrHandler("%(asctime)s %(message)s")
+    is_json = output.log_line is not None
+    handler = _JsonHandler() if is_json else _StderrHandler("%(asctime)s %(message)s")
     if is_json or not logging.getLogger().handlers:
         logging.getLogger().addHandler(handler)
     return handler

@@ -97,7 +97,12 @@ def settings(
     ] = False,
 ) -> None:
     """Start, watch and control durable workflow runs."""
+    from osprotocol._foundation.root_handler import watch_logging
+
     context.obj = Session(_single_address(db), json)
+    undo = watch_logging()  # before any command imports the application
+    if not process_exit.is_ours:
+        context.call_on_close(undo.close)
 
 
 def _single_address(addresses: list[str] | None) -> str | None:

@@ -14,6 +14,7 @@ from osprotocol import _compat
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.packages import application_packages
+from osprotocol._foundation.root_handler import RootHandler, watch_logging
 from osprotocol._runtime import own_logging
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
@@ -165,15 +166,20 @@ class ProcessStep(CurrentStep):
         self._events.send("part", self.number, text.encode())
 
 
-class Forwarder(logging.Handler):
+class Forwarder(RootHandler):
     """Passes each record to the worker's logger of the same name, whose handlers print it and store it."""
 
     def __init__(self, events: Events) -> None:
         super().__init__()
         self._events = events
         self._levels: tuple[dict[str, int], int] = {}, 0
+        watch_logging()
         logging.getLogger().addHandler(self)
         logging.Logger.isEnabledFor = own_logging.enabling(logging.Logger.isEnabledFor, running.get)  # type: ignore[method-assign]
+
+    def explain_ignored_basic_config(self) -> None:
+        if running.get() is not None:  # a call during an import has had its effect in the worker
+            super().explain_ignored_basic_config()
 
     def emit(self, record: logging.LogRecord) -> None:
         if self._events.is_forked:
