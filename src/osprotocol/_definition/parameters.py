@@ -16,7 +16,7 @@ from osprotocol._values.annex import Annexed, annex_of, has_annex, notes_in, wit
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import SCALARS, kind_of
 from osprotocol._values.json import digest, encode
-from osprotocol._values.problems import unknown_fields
+from osprotocol._values.problems import has_only_unknown_fields, unknown_fields
 from osprotocol._values.schemas.durations import with_iso_durations
 from osprotocol._values.schemas.reader import branches, child_branches, properties_of
 from osprotocol._values.serialization.binary import with_any_bytes
@@ -141,7 +141,7 @@ class Parameters:
         """
         stored = from_json(data)
         unknown = unknown_fields(error)
-        if not isinstance(stored, dict) or len(unknown) < len(error.problems):
+        if not isinstance(stored, dict) or not has_only_unknown_fields(error):
             return None
         removed = {f"$.{name}": stored.pop(name) for name in list(stored) if f"$.{name}" in unknown}
         if len(removed) < len(unknown) or len(stored) < len(self._names):

@@ -22,7 +22,8 @@ from osprotocol._lifecycle.schema_patterns import (
     Pattern,
     keyword_for,
 )
-from osprotocol._values.problems import Problems, path_of
+from osprotocol._lifecycle.schema_samples import Sample
+from osprotocol._values.problems import MAX_LISTED, Problems, path_of, shortened
 from osprotocol._values.schemas.reader import CONVERTED, DECIMAL, OTHER_NAMES, resolve
 
 if TYPE_CHECKING:
@@ -42,7 +43,9 @@ _WORK: Final = 5_000_000
 _WORK_PER_PART: Final = 32
 _WORK_TO_EXPLAIN: Final = 100_000
 """The same for naming what is wrong, which is much slower than finding that something is."""
-_MOST_PROBLEMS: Final = 100
+_SAMPLE_LENGTH: Final = 2 * MAX_LISTED
+"""How many items of each long list or object are searched for problems first."""
+_MOST_COUNTED: Final = 1_000
 _MOST_REPAIRS: Final = 20
 
 
@@ -65,7 +68,7 @@ def as_shown(schema: Any) -> Any:
 
 
 def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHOLE) -> Problems:
-    """What of a JSON value does not fit, as (path, message) pairs; empty when it fits."""
+    """What of a JSON value does not fit, as `shortened` (path, message) pairs; empty when it fits."""
     if schema is False:
         return (("$", "is not allowed"),)
     if not isinstance(schema, dict) or not schema.keys() - {FROM_TYPE}:
@@ -81,10 +84,32 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
         return (("$", "takes too long to check against its schema; make the value or the schema simpler"),) * is_final
     if validator.is_valid(value):
         return ()
-    # Each error holds a copy of its part, with everything inside it.
-    if _total(counts, list(accumulate(reversed(sizes)))[::-1]) > _WORK_TO_EXPLAIN:
+    can_explain = _can_explain(workload, sizes)
+    if not can_explain and strictness is Strictness.SHAPE:
+        return ()  # releases have accepted such a payload, and their runs check it again on replay
+    # The validator builds all errors before it yields one. If a column is wrong, the first rows say enough.
+    sampled = _problems_in_sample(value, validator, workload, strictness)
+    if len(sampled) > MAX_LISTED or (sampled and not can_explain):
+        return shortened(sampled, is_complete=False)
+    if not can_explain:
         return (("$", "does not fit its schema, and is too large to say where"),) * is_final
-    return tuple(dict.fromkeys(islice(problems_from(validator.iter_errors(value), strictness), _MOST_PROBLEMS)))
+    found = list(islice(problems_from(validator.iter_errors(value), strictness), _MOST_COUNTED))
+    return shortened(list(dict.fromkeys(found)), is_complete=len(found) < _MOST_COUNTED)
+
+
+def _problems_in_sample(value: Any, validator: Validator, workload: Workload, strictness: Strictness) -> Problems:
+    """Return the problems in the first items of a value's long lists and objects; none if it has no long ones."""
+    sample = Sample(value, _SAMPLE_LENGTH)
+    if not sample.cut_paths or not _can_explain(workload, sizes_by_depth(sample.value)):
+        return ()
+    problems = problems_from(validator.iter_errors(sample.value), strictness, sample.cut_paths)
+    return tuple(dict.fromkeys(islice(problems, _MOST_COUNTED)))
+
+
+def _can_explain(workload: Workload, sizes: list[int]) -> bool:
+    counts = [workload.at_depth(depth) for depth in range(len(sizes))]
+    # Each error holds a copy of its part, with everything inside it.
+    return _total(counts, list(accumulate(reversed(sizes)))[::-1]) <= _WORK_TO_EXPLAIN
 
 
 def _total(counts: list[float], sizes: list[int]) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from enum import Enum
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
@@ -57,6 +57,8 @@ _SHAPE: Final = frozenset(
 _CONDITIONAL: Final = frozenset(
     ("then", "else", "dependentSchemas", "dependentRequired", "dependencies", "patternProperties", "propertyNames")
 )
+_TRUE_OF_SAMPLES: Final = frozenset(("type", "anyOf", "additionalProperties"))
+"""The keywords that a list or an object cannot come to violate by losing items."""
 _LAX: Final = {
     "integer": core_schema.int_schema,
     "number": core_schema.float_schema,
@@ -64,8 +66,13 @@ _LAX: Final = {
 }
 
 
-def problems_from(errors: Iterable[Error], strictness: Strictness) -> Iterator[tuple[str, str]]:
-    """The problems that count, in words that follow the path. None of them repeats the value, which may be secret."""
+def problems_from(
+    errors: Iterable[Error], strictness: Strictness, cut_paths: Collection[str] = ()
+) -> Iterator[tuple[str, str]]:
+    """Yield the problems that count, in words that follow the path. None repeats the value, which may be secret.
+
+    If the errors are those of a `Sample`, pass its `cut_paths`. What the cuts may have caused is then left out.
+    """
     mistyped: set[str] = set()
     for error in errors:
         if strictness is not Strictness.WHOLE and not _is_about_shape(error):
@@ -73,21 +80,37 @@ def problems_from(errors: Iterable[Error], strictness: Strictness) -> Iterator[t
         if strictness is Strictness.TYPE and _is_converted(error):
             continue
         path = path_of(tuple(error.instance_path))
+        if _may_come_from_cut(error, path, cut_paths):
+            continue
         if path not in mistyped:
-            yield from _problems(error, path, strictness)
+            yield from _problems(error, path, strictness, cut_paths)
         if error.kind.name == "type":
             mistyped.add(path)
 
 
-def _problems(error: Error, path: str, strictness: Strictness) -> Iterator[tuple[str, str]]:
+def _may_come_from_cut(error: Error, path: str, cut_paths: Collection[str]) -> bool:
+    if not cut_paths:
+        return False
+    if not _CONDITIONAL.isdisjoint(error.evaluation_path):
+        return True
+    has_cut = any(cut == path or cut.startswith((f"{path}.", f"{path}[")) for cut in cut_paths)
+    return has_cut and error.kind.name not in _TRUE_OF_SAMPLES
+
+
+def _problems(error: Error, path: str, strictness: Strictness, cut_paths: Collection[str]) -> Iterator[tuple[str, str]]:
     name, facts = error.kind.name, error.kind.as_dict()
     if "context" in facts and all(options := error.kind.context):  # type: ignore[attr-defined]
-        found = [list(problems_from(option, strictness)) for option in options]
+        found = [list(problems_from(option, strictness, cut_paths)) for option in options]
         if all(found):
-            yield min(found, key=lambda problems: (problems[0][0] == path, len(problems)))[0]
-    elif name == "oneOf" and strictness is not Strictness.WHOLE:
-        return
-    elif name == "type":
+            closest = min(found, key=lambda problems: (problems[0][0] == path, len(problems)))
+            yield from closest if cut_paths else closest[:1]  # those of a sample are counted
+    elif name != "oneOf" or strictness is Strictness.WHOLE:
+        yield from _problems_of_keyword(error, path, facts)
+
+
+def _problems_of_keyword(error: Error, path: str, facts: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    name = error.kind.name
+    if name == "type":
         yield (
             path,
             "must be " + " or ".join(f"{'an' if one[0] in 'aio' else 'a'} {one}" for one in sorted(facts["types"])),

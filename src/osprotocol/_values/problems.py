@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+import json
 import math
+from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Any
 
 from pydantic import BaseModel, SecretBytes, SecretStr, ValidationError
 
 from osprotocol._foundation import limits
 from osprotocol._values.inspection.kinds import parts_of
-from osprotocol.errors import InvalidValueError
+from osprotocol.errors import InvalidValueError, _wording
 
 Problems = tuple[tuple[str, str], ...]
+
+MAX_LISTED = 100
+"""Up to this many problems are all listed."""
+_FIRST_LISTED = 10
+"""Of more, this many are listed, followed by their count."""
 
 NOT_A_NUMBER = "is not a JSON number"
 TOO_DEEP = f"is nested deeper than JSON_DEPTH = {limits.JSON_DEPTH}"
@@ -23,8 +31,41 @@ def is_beyond_json(message: str) -> bool:
 
 
 def problems_of(error: ValidationError) -> Problems:
-    """Pydantic's complaints as (path, message) pairs."""
-    return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False, include_context=False))
+    """Return pydantic's errors as (path, message) pairs, `shortened`."""
+    count = error.error_count()
+    if count <= MAX_LISTED:
+        return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False))
+    # Pydantic returns only all errors at once, and writes them as JSON much faster than it builds their objects.
+    items = _items_in(error.json(include_url=False, include_context=False, include_input=False))
+    first = [(path_of(item["loc"]), item["msg"]) for item in islice(items, _FIRST_LISTED)]
+    return (*first, _wording.problem_count(count, is_exact=True))
+
+
+def _items_in(array: str) -> Iterator[Any]:
+    """Parse the items of a JSON array one by one. It has at least one, and no whitespace between them."""
+    decoder = json.JSONDecoder()
+    position = 0
+    while array[position] != "]":
+        item, position = decoder.raw_decode(array, position + 1)
+        yield item
+
+
+def shortened(problems: Sequence[tuple[str, str]], *, is_complete: bool = True) -> Problems:
+    """Return all problems, or the first ones and a count if there are many or the search has stopped early."""
+    if is_complete and len(problems) <= MAX_LISTED:
+        return tuple(problems)
+    return (*problems[:_FIRST_LISTED], _wording.problem_count(len(problems), is_exact=is_complete))
+
+
+def is_shortened(problems: Problems) -> bool:
+    """Return whether a list of problems leaves some out."""
+    return any(_wording.is_problem_count(message) for _, message in problems)
+
+
+def has_only_unknown_fields(error: InvalidValueError) -> bool:
+    """Return whether `unknown_fields` are all that is wrong, including the problems that the error leaves out."""
+    cause = error.__context__
+    return isinstance(cause, ValidationError) and len(unknown_fields(error)) == cause.error_count()
 
 
 def unknown_fields(error: InvalidValueError) -> set[str]:
@@ -35,7 +76,7 @@ def unknown_fields(error: InvalidValueError) -> set[str]:
     return {path_of(item["loc"]) for item in cause.errors() if item["type"] == "extra_forbidden"}
 
 
-def path_of(location: tuple[int | str, ...]) -> str:
+def path_of(location: Sequence[int | str]) -> str:
     """``$.items[2].price`` for ("items", 2, "price")."""
     return "$" + "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in location)
 

@@ -4,6 +4,7 @@ The error of a failed run is stored as a type and a message, without its fields.
 """
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 RUN_SUFFIX: Final = " (run {run_id})"
@@ -49,3 +50,20 @@ def child_failure(run_id: str, workflow: str, ending: str) -> str:
 def failed_child_workflows(text: str) -> list[str]:
     """Return the workflow of each `child_failure` that a text quotes."""
     return re.findall(r"child run \S+ of workflow '([^']+)' ", text)
+
+
+def problem_count(count: int, *, is_exact: bool) -> tuple[str, str]:
+    """Return the pair that ends a shortened list of problems."""
+    number = f"{count:,}" if is_exact else f"{count:,} or more"
+    return "$", f"has {number} problems in all"
+
+
+def is_problem_count(message: str) -> bool:
+    """Return whether a message is that of a `problem_count`."""
+    return re.match(r"has [\d,]+ (or more )?problems in all", str(message)) is not None
+
+
+def problem_list(problems: Iterable[tuple[str, str]]) -> str:
+    """Return problems as one line. Their count comes first, because a long line loses its end."""
+    ordered = sorted(problems, key=lambda problem: not is_problem_count(problem[1]))
+    return "; ".join(f"{path}: {message}" for path, message in ordered)

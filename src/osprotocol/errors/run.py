@@ -453,5 +453,4 @@ class InvalidAnswerError(RequestError):
         self.problems = problems
 
     def __str__(self) -> str:
-        told = "; ".join(f"{path}: {message}" for path, message in self.problems)
-        return f"request {self.request_id}: the answer is not valid: {told}"
+        return f"request {self.request_id}: the answer is not valid: {_wording.problem_list(self.problems)}"

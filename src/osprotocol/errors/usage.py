@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol.errors import _prices
+from osprotocol.errors import _prices, _wording
 from osprotocol.errors.root import OSProtocolError
 
 _UNITS = ("_BYTES", "_CHARACTERS")
@@ -187,7 +187,8 @@ class InvalidValueError(UsageError):
 
     Attributes:
         what: the value, for example "input of workflow 'publish'".
-        problems: (path, message) pairs. The path ``$`` is the whole value, ``$.a[2]`` a part of it.
+        problems: (path, message) pairs. The path ``$`` is the whole value, ``$.a[2]`` a part of it. Of more than
+            100 problems, it has the first 10, and a last pair that says how many there are.
     """
 
     code = "invalid-value"
@@ -198,7 +199,7 @@ class InvalidValueError(UsageError):
         self.what, self.problems = what, problems
 
     def __str__(self) -> str:
-        return f"{self.what} is not valid: " + "; ".join(f"{path}: {message}" for path, message in self.problems)
+        return f"{self.what} is not valid: {_wording.problem_list(self.problems)}"
 
 
 class LimitExceededError(UsageError):

@@ -9,6 +9,7 @@ from fastapi.dependencies.models import Dependant
 from fastapi.routing import APIRoute
 from starlette.datastructures import QueryParams
 
+from osprotocol._values.problems import shortened
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 
 _MAX_NAME_CHARACTERS = 40
@@ -27,10 +28,8 @@ def check_query(request: Request) -> None:
     unknown = [name for name in dict.fromkeys(request.query_params) if name not in known]
     if unknown:
         advice = f"use {', '.join(sorted(known))}" if known else "this path has none"
-        problems = tuple(
-            (f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown
-        )
-        raise InvalidValueError("query of the request", problems)
+        problems = [(f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown]
+        raise InvalidValueError("query of the request", shortened(problems))
 
 
 def check_one_workflow(query: QueryParams) -> None:

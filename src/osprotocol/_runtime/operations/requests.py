@@ -31,6 +31,7 @@ from osprotocol._store import decisions
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 from osprotocol._values.large import needs_loading
+from osprotocol.errors import _wording
 from osprotocol.protocol.approval import ApprovalConfig
 
 
@@ -151,7 +152,7 @@ class RequestCall(OperationCall):
 
     def reopen(self, request: RequestState, problems: Iterable[tuple[str, str]]) -> None:
         """Reopen the request, because its answer passed the schema but the type rejects it."""
-        reason = "; ".join(f"{path}: {message}" for path, message in problems)
+        reason = _wording.problem_list(problems)
         self.attempt.residence.activate()
         self.reject_answer(request, c.RefuseAnswer(self.attempt.claim.epoch, request.id, reason))
 

@@ -155,7 +155,7 @@ class Form:
         self._fields: list[Field] = []
         shape = schema if isinstance(schema, Shape) else shape_of(schema, label)
         self.root = self._add(within_limit(shape, known), known, ROOT, "$")
-        self.problems = [(self._field_at(path), message) for path, message in problems]
+        self.problems = [self._shown_problem(path, message) for path, message in problems]
         for invalid, message in self.problems:
             invalid.problem = f"{invalid.problem}; {message}" if invalid.problem else message
 
@@ -229,6 +229,12 @@ class Form:
         added = Form(list_field.shape.item, mark=self.mark).entries
         renamed = {child(name, row) + key.removeprefix(ROOT): texts for key, texts in added.items()}
         return {**self.entries, **renamed, f"{name}#row": [*rows, row]}
+
+    def _shown_problem(self, path: str, message: str) -> tuple[Field, str]:
+        """Return the field that displays a problem, and its text. In a JSON text, that says where the problem is."""
+        found = self._field_at(path)
+        inner_path = path.removeprefix(found.path).removeprefix(".") if found.shape.kind == "json" else ""
+        return found, f"{inner_path}: {message}" if inner_path else message
 
     def _field_at(self, path: str) -> Field:
         """Return the innermost field that contains a path; it displays that path's problems."""

@@ -10,6 +10,7 @@ from osprotocol._definition.parameters import named
 from osprotocol._foundation import limits
 from osprotocol._foundation.durations import read_duration
 from osprotocol._values.json import digest, encode
+from osprotocol._values.problems import is_shortened
 from osprotocol.engine import Update
 from osprotocol.errors import DuplicateRequestError, InvalidOptionError, InvalidValueError
 from osprotocol.protocol.run import RunOptions
@@ -84,9 +85,11 @@ def _input_json(name: str, form: Form | None) -> bytes:
     """Return the input as JSON, validated and serialized by the workflow's parameter types."""
     workflow = find_workflow(name)
     parsed = ParsedForm(ABSENT, ()) if form is None else read(form, is_typed=True)
+    fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)
+    if is_shortened(parsed.problems):
+        workflow.parameters.read_named(fields)  # the types count all problems, which the schema does not
     if parsed.problems:
         raise InvalidValueError(f"input of workflow {name!r}", parsed.problems)
-    fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)
     text = encode(fields)
     if len(text.encode()) > limits.PAYLOAD_BYTES:
         raise InvalidValueError(f"input of workflow {name!r}", (("$", "is too large"),))
