@@ -22,7 +22,9 @@ _RECHECK_US = 3_600 * US_PER_S
 _WATERMARK = "message-horizon"
 """The setting with the watermark, and when it was computed."""
 _SCOPE = "messages"
-"""The field in the origin of a retry or fork that stores its `Scope` once its source is deleted."""
+"""The field in the origin of a retry or fork that stores its `Scope`.
+
+A retry that has the keys of its source gets it at its start, and any other run once its source is deleted."""
 
 
 class Scope(NamedTuple):
@@ -51,32 +53,65 @@ class _Snapshot(NamedTuple):
 
 def scope_of(transaction: Transaction | _Snapshot, state: RunState) -> Scope:
     """Return the scope of a stored run."""
-    first, inherited, since = state, list[tuple[str, int]](), None
-    while first.origin is not None:
-        origin = _origin(transaction, first)
+    return _Scopes().of(transaction, state)
+
+
+def origin_fields(transaction: Transaction, source: RunState) -> dict[str, object]:
+    """Return the fields for the origin of a retry that has the keys of its source, and so the same scope.
+
+    With them, nothing has to follow a chain of retries back to its first run.
+    """
+    return {_SCOPE: list(scope_of(transaction, source))}
+
+
+class _Scopes:
+    """Finds scopes. It remembers them, so the runs of a chain read each predecessor once between them."""
+
+    def __init__(self) -> None:
+        self._scope_by_key: dict[int, Scope] = {}
+
+    def of(self, transaction: Transaction | _Snapshot, state: RunState) -> Scope:
+        """Return the scope of a stored run."""
+        successors = list[tuple[RunState, RunState]]()
+        run = state
+        while isinstance(found := self._scope_or_source(transaction, run), RunState):
+            successors.append((run, found))
+            run = found
+        scope = self._scope_by_key[run.key] = found
+        for successor, source in reversed(successors):
+            if source.root_of_keys != successor.root_of_keys:
+                fork = source.root_of_keys, _accepted(transaction, successor)
+                scope = Scope(scope.since, (*scope.inherited, fork))
+            self._scope_by_key[successor.key] = scope
+        return scope
+
+    def _scope_or_source(self, transaction: Transaction | _Snapshot, run: RunState) -> Scope | RunState:
+        """Return the scope of a run, or the run that it continues if the scope follows from that one's."""
+        if run.key in self._scope_by_key:
+            return self._scope_by_key[run.key]
+        if run.origin is None:
+            return self._of_first(transaction, run, run.parent)
+        origin = _origin(transaction, run)
         if _SCOPE in origin:
-            since, earlier = origin[_SCOPE]
-            inherited[:0] = map(tuple, earlier)
-            break
-        source = transaction.find(origin["runId"])
-        if source is None:  # deleted by an earlier release
-            first = transaction.find(first.seed) or first
-            break
-        if source.root_of_keys != first.root_of_keys:
-            inherited.insert(0, (source.root_of_keys, _accepted(transaction, first)))
-        first = source
-    parent = first.parent if state.parent is None else state.parent
-    if since is None:
-        since = (
-            _accepted(transaction, first) if parent is None else scope_of(transaction, transaction.state(parent)).since
-        )
-    return Scope(since, tuple(inherited))
+            since, inherited = origin[_SCOPE]
+            return Scope(since, tuple(map(tuple, inherited)))
+        if (source := transaction.find(origin["runId"])) is not None:
+            return source
+        first = transaction.find(run.seed) or run  # an earlier release has deleted the source
+        return self._of_first(transaction, first, run.parent or first.parent)
+
+    def _of_first(self, transaction: Transaction | _Snapshot, first: RunState, parent: int | None) -> Scope:
+        """Return the scope that begins with the first run of a chain, or with the work of its parent."""
+        if parent is None:
+            return Scope(_accepted(transaction, first))
+        return Scope(self.of(transaction, transaction.state(parent)).since)
 
 
 def _origin(transaction: Transaction | _Snapshot, state: RunState) -> dict[str, Any]:
     """Return the stored origin of a run. A state in memory lacks what `detach` has added."""
-    rows = transaction.rows("origin_of_run", state.key)
-    origin: dict[str, Any] = decode(scalar(rows, state.origin))
+    origin: dict[str, Any] = decode(state.origin)
+    if _SCOPE not in origin:
+        origin = decode(scalar(transaction.rows("origin_of_run", state.key), state.origin))
     return origin
 
 
@@ -91,8 +126,10 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
     seeds = [(seed,) for seed in {state.seed for state in deleted if state.successor is not None}]
     transaction.prefetch("runs_from_seed", seeds)
     rows = [row for seed in seeds for row in transaction.rows("runs_from_seed", *seed)]
-    origins = {key: decode(text) for key, run_id, text in rows if run_id not in ids and decode(text)["runId"] in ids}
-    scopes = transaction.for_each(lambda one, key: scope_of(one, one.state(key)), list(origins))
+    remaining = ((key, decode(text)) for key, run_id, text in rows if run_id not in ids)
+    origins = {key: origin for key, origin in remaining if origin["runId"] in ids and _SCOPE not in origin}
+    finder = _Scopes()
+    scopes = transaction.for_each(lambda one, key: finder.of(one, one.state(key)), list(origins))
     for (key, origin), scope in zip(origins.items(), scopes, strict=True):
         transaction.execute("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
     transaction.execute("forget_setting", _WATERMARK)
@@ -103,13 +140,14 @@ def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
 
     A message with the id of such a run as its key may be meant for another run, so it stays unless that run had it.
     """
-    gone, seeds = {state.key for state in deleted}, [(seed,) for seed in {state.seed for state in deleted}]
-    transaction.prefetch("runs_from_or_of_seed", seeds)
-    related = {key for seed in seeds for key in transaction.keys("runs_from_or_of_seed", *seed)}
-    transaction.preload(related)
-    addressed = _keys_of(transaction, deleted) - _keys_of(transaction, map(transaction.state, related - gone))
+    addressed = _keys_of(transaction, deleted)
     transaction.prefetch("messages_with_key", ((key,) for key in addressed))
-    is_shared = dict(row for key in addressed for row in transaction.rows("messages_with_key", key))
+    rows_by_key = {key: rows for key in addressed if (rows := transaction.rows("messages_with_key", key))}
+    if not rows_by_key:
+        return
+    unreachable = rows_by_key.keys() - _keys_of(transaction, _remaining_relatives(transaction, deleted))
+    is_shared = dict(row for key in unreachable for row in rows_by_key[key])
+    gone = {state.key for state in deleted}
     taken = set[int]()
     if any(is_shared.values()):
         transaction.prefetch("taken_by", ((key,) for key in gone))
@@ -120,10 +158,20 @@ def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
         transaction.release_holders([-message for message in messages])
 
 
+def _remaining_relatives(transaction: Transaction, deleted: Collection[RunState]) -> list[RunState]:
+    """Return the originals, retries and forks of some runs, without these."""
+    seeds = [(seed,) for seed in {state.seed for state in deleted}]
+    transaction.prefetch("runs_from_or_of_seed", seeds)
+    related = {key for seed in seeds for key in transaction.keys("runs_from_or_of_seed", *seed)}
+    remaining = related - {state.key for state in deleted}
+    transaction.preload(remaining)
+    return list(map(transaction.state, remaining))
+
+
 def _keys_of(transaction: Transaction, states: Iterable[RunState]) -> set[str]:
     """Return the run ids that some runs receive messages under: their own, and those that they inherited."""
     runs = list(states)
-    scopes = transaction.for_each(scope_of, [run for run in runs if run.origin is not None])
+    scopes = transaction.for_each(_Scopes().of, [run for run in runs if run.origin is not None])
     own = {key for run in runs for key in (run.id, run.root_of_keys)}
     return own | {key for scope in scopes for key, _ in scope.inherited}
 
@@ -161,4 +209,5 @@ async def renew(readers: ReaderPool, writer: Writer, now: int) -> None:
 def _watermark(reader: Reader) -> int:
     """Return the earliest start of a scope among the runs that are unfinished, failed or cancelled."""
     runs = _Snapshot(reader.query, reader.find, lambda key: run_of_row(reader.query("load_run", key)[0]))
-    return min((scope_of(runs, runs.state(key)).since for (key,) in reader.rows("retryable_roots")), default=ALL_ROWS)
+    scopes = _Scopes()
+    return min((scopes.of(runs, runs.state(key)).since for (key,) in reader.rows("retryable_roots")), default=ALL_ROWS)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from osprotocol._engine.runs import chapters
@@ -60,12 +61,31 @@ def _copying_leftovers(kept: History) -> Iterator[c.TakeOver]:
     if kept.markers.discarded:  # they leave no record, but the new run has to know that it repeats something
         yield c.TakeOver(forgotten=tuple(kept.markers.discarded))
     # Unfinished steps first: they let the new run recognize the same call, and keep its idempotency key.
-    steps = (*kept.displaced.values(), *kept.undone)
-    undone = {id(step): step for step in steps if id(step) not in kept.reusable.by_id}
-    for code, layer in _layers(undone.values()):
+    for code, layer in _layers(_unfinished_steps(kept)):
         yield c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code)
     for code, layer in _layers(kept.reusable):
         yield c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code)
+
+
+def _unfinished_steps(kept: History) -> Iterable[Recorded]:
+    """Return the newest try of each step that has no outcome to keep, or whose position must not give its key again.
+
+    Each copy lets one call of the new run take its idempotency key. So the copy of a try that was executed again
+    would give that key to a second call, and would be passed on to every later retry.
+    """
+    executed_again = set(map(_call_of, (*kept.recorded.values(), *kept.reusable)))
+    displaced = (step for step in kept.displaced.values() if _call_of(step) not in executed_again)
+    undone = (step for step in kept.undone if id(step) not in kept.reusable.by_id)
+    newest: dict[object, Recorded] = {}
+    for step in (*displaced, *undone):
+        call_with_key = _call_of(step), step.key
+        newest.pop(call_with_key, None)  # to keep the order of the tries
+        newest[call_with_key] = step
+    return newest.values()
+
+
+def _call_of(record: Recorded) -> tuple[str, str, str | None, str | None]:
+    return record.position, record.kind, record.name, record.digest
 
 
 def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: History) -> None:
@@ -83,13 +103,13 @@ def _warn_of_doubts(transaction: Transaction, key: int, source: RunState, kept: 
 
 def _layers(records: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
     """Group records into layers, each with one code version and at most one record per position."""
-    layers: list[tuple[str | None, dict[str, Recorded]]] = []
+    layers: dict[tuple[str | None, int], dict[str, Recorded]] = {}
+    depths = Counter[tuple[str | None, str]]()
     for record in records:
-        layer = next((layer for code, layer in layers if code == record.code and record.position not in layer), None)
-        if layer is None:
-            layers.append((record.code, layer := {}))
-        layer[record.position] = record
-    return layers
+        depths[record.code, record.position] += 1
+        depth = depths[record.code, record.position]
+        layers.setdefault((record.code, depth), {})[record.position] = record
+    return [(code, layer) for (code, _), layer in layers.items()]
 
 
 def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:

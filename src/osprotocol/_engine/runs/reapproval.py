@@ -62,12 +62,18 @@ class Review:
 
     One vote authorizes one payment: otherwise anyone could make more by forking after it.
 
+    Args:
+        rests_on_gate_by_key: lets reviews with the same judge share what they find in the predecessors of runs.
+
     Attributes:
         repeats_children: it has marked a child run to be repeated, which workers of 0.3.0 would adopt.
     """
 
-    def __init__(self, transaction: Transaction, judge: Judge) -> None:
+    def __init__(
+        self, transaction: Transaction, judge: Judge, rests_on_gate_by_key: dict[int, bool] | None = None
+    ) -> None:
         self._transaction, self._judge = transaction, judge
+        self._rests_on_gate_by_key = {} if rests_on_gate_by_key is None else rests_on_gate_by_key
         self._warnings: dict[str, None] = {}
         self.repeats_children = False
 
@@ -105,7 +111,21 @@ class Review:
             # The error names the parent, which would otherwise take the child's outcome without the decision.
             parent = self._transaction.state(run.parent)
             _check_sagas_stay_whole(parent, run, history, [record.position for record in found])
-        return bool(found) or any(_gates_to_copy(self._transaction, run, run.event, self._judge))
+        if found or any(_own_gates_to_copy(self._transaction, run, run.event, self._judge)):
+            return True
+        return self._rests_on_earlier_gate(run)
+
+    def _rests_on_earlier_gate(self, run: RunState) -> bool:
+        """Return whether a run that this one continues has a gate that has to be passed again."""
+        known = self._rests_on_gate_by_key
+        checked, is_found = [run.key], False
+        for earlier in _continued_runs(self._transaction, run):
+            is_found = bool(_gates_to_pass_again(self._transaction, earlier, self._judge) or known.get(earlier.key))
+            if is_found or earlier.key in known:
+                break
+            checked.append(earlier.key)
+        known.update(dict.fromkeys(checked, is_found))
+        return is_found
 
     def warn(self, key: int) -> None:
         """Log to a run what cannot be requested again."""
@@ -175,12 +195,13 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
 
 def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
     """Return the child runs, among those being deleted, whose decisions a fork of another run would ask for again."""
+    rests_on_gate_by_key: dict[int, bool] = {}
 
     def is_decided(transaction: Transaction, run: RunState) -> bool:
         return (
             _result_remains(transaction, run, deleted)
             and not _was_stopped(run)
-            and _may_have_decisions(transaction, run)
+            and _may_have_decisions(transaction, run, rests_on_gate_by_key)
         )
 
     runs = list(map(transaction.state, sorted(deleted)))
@@ -197,9 +218,9 @@ def _result_remains(transaction: Transaction, run: RunState, deleted: set[int]) 
     return run.parent not in deleted and not transaction.rows("in_past_chapter", run.key)
 
 
-def _may_have_decisions(transaction: Transaction, run: RunState) -> bool:
+def _may_have_decisions(transaction: Transaction, run: RunState, rests_on_gate_by_key: dict[int, bool]) -> bool:
     try:
-        return Review(transaction, deny_all).has_decisions(run)
+        return Review(transaction, deny_all, rests_on_gate_by_key).has_decisions(run)
     except Exception as error:
         if transaction.fails_whole_batch(error):
             raise
@@ -253,18 +274,35 @@ def _was_passed(request: RequestState) -> bool:
 def _gates_to_copy(
     transaction: Transaction, source: RunState, last: int, judge: Judge | None
 ) -> Iterator[RequestState]:
-    run: RunState | None = source
-    while run is not None:
-        for gate in transaction.requests(run.key):
-            if gate.position is not None or gate.kind != "approval":
-                continue
-            if not _was_passed(gate):
-                if run is source:  # an open gate holds copies too
-                    yield gate
-            elif judge and (run is not source or int(gate.id.rpartition("-")[2]) <= last) and not judge(gate):
-                yield gate
-        # A first retry has no copy of the gates that were passed before it.
-        run = _source_of(transaction, run) if judge and last and run.root_of_keys != run.id else None
+    yield from _own_gates_to_copy(transaction, source, last, judge)
+    if judge and last:
+        for earlier in _continued_runs(transaction, source):
+            yield from _gates_to_pass_again(transaction, earlier, judge)
+
+
+def _own_gates_to_copy(
+    transaction: Transaction, source: RunState, last: int, judge: Judge | None
+) -> Iterator[RequestState]:
+    for gate in _gates_of(transaction, source):
+        if not _was_passed(gate):
+            yield gate  # an open gate holds copies too
+        elif judge and int(gate.id.rpartition("-")[2]) <= last and not judge(gate):
+            yield gate
+
+
+def _gates_to_pass_again(transaction: Transaction, earlier: RunState, judge: Judge) -> list[RequestState]:
+    return [gate for gate in _gates_of(transaction, earlier) if _was_passed(gate) and not judge(gate)]
+
+
+def _gates_of(transaction: Transaction, run: RunState) -> list[RequestState]:
+    return [gate for gate in transaction.requests(run.key) if gate.position is None and gate.kind == "approval"]
+
+
+def _continued_runs(transaction: Transaction, run: RunState) -> Iterator[RunState]:
+    """Yield the runs that a chain of first retries continues, newest first. These have no copies of passed gates."""
+    while run.root_of_keys != run.id and (source := _source_of(transaction, run)) is not None:
+        yield source
+        run = source
 
 
 def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, judge: Judge | None) -> None:

@@ -19,6 +19,7 @@ from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
+from osprotocol._store.rows import RUN_KEY
 from osprotocol._store.tallies import count_deleted
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
@@ -144,6 +145,7 @@ def _remove_unneeded(
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
     webhooks, candidates = active_consumers(transaction), [key for family in ended for key in family]
     transaction.preload(candidates)
+    _prefetch_neighbors(transaction, candidates)
     transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
     ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
     dependents = transaction.for_each(_Dependents(before).find, ended)
@@ -153,6 +155,19 @@ def _remove_unneeded(
         count_deleted(transaction, map(transaction.state, members))
         _remove(transaction, members)
     return members, set(candidates).difference(*ended)
+
+
+def _prefetch_neighbors(transaction: Transaction, keys: Sequence[int]) -> None:
+    """Prefetch the sources and successors of some runs. Dry runs would find those of a chain only one at a time."""
+    states = list(map(transaction.state, keys))
+    sources = [decode(state.origin)["runId"] for state in states if state.origin is not None]
+    _prefetch_runs(transaction, [*sources, *(state.successor for state in states if state.successor)])
+    transaction.prefetch("family", ((state.key,) for state in states if state.successor))  # loads made them stale
+
+
+def _prefetch_runs(transaction: Transaction, run_ids: Sequence[str]) -> None:
+    rows = transaction.prefetch("load_run_by_id", ((run_id,) for run_id in run_ids))
+    transaction.preload(row[RUN_KEY] for row in rows)
 
 
 def forget_expired(transaction: Transaction) -> None:
@@ -197,10 +212,12 @@ class _Dependents:
     def __init__(self, before: int | None = None) -> None:
         self._before = before
         self._dependent_by_key: dict[int, str | None] = {}  # of a run's family, or of one that it is a retry of
+        self._unfinished_copy_by_seed: dict[str, str | None] = {}
+        self._newest_by_id: dict[str, RunState | None] = {}
 
     def find(self, transaction: Transaction, family: set[int]) -> str | None:
         """Return a run that needs the family, or an earlier one that only this family connects with later retries."""
-        if (dependent := _dependent_of(transaction, family, self._before)) is not None:
+        if (dependent := self._dependent_of(transaction, family)) is not None:
             return dependent
         top = next((state for state in map(transaction.state, family) if state.parent not in family), None)
         if top is None or not top.successor:
@@ -217,54 +234,75 @@ class _Dependents:
         dependent = None if earlier is None else self._dependent_by_key[earlier.key]
         for key in reversed(unchecked):
             if dependent is None:
-                dependent = _dependent_of(transaction, set(transaction.keys("family", key)), self._before)
+                dependent = self._dependent_of(transaction, set(transaction.keys("family", key)))
             self._dependent_by_key[key] = dependent
         return dependent
+
+    def _dependent_of(self, transaction: Transaction, family: set[int]) -> str | None:
+        """Return an unfinished run outside the family that continues or started a member, and may read its results.
+
+        When pruning, also a newer run whose retry would continue a child in the family.
+        """
+        for state in map(transaction.state, family):
+            parent = None if state.parent is None else transaction.state(state.parent)
+            if parent is not None and not parent.is_final and transaction.rows("in_past_chapter", state.key):
+                parent = None
+            successor = transaction.find(state.successor) if state.successor else None
+            for other in (parent, successor):
+                if other is not None and not other.is_final:  # the family has ended
+                    return other.id
+            if (copy := self._bound_by_rejection(transaction, state)) is not None:
+                return copy
+        return self._later_retry(transaction, family)
+
+    def _bound_by_rejection(self, transaction: Transaction, state: RunState) -> str | None:
+        """Return an unfinished retry or fork that may repeat a request which was rejected in a run."""
+        if state.seed not in self._unfinished_copy_by_seed:
+            relatives = transaction.rows("runs_from_or_of_seed", state.seed)
+            copies = (run_id for _, run_id, ended_at, _ in relatives if ended_at is None and run_id != state.seed)
+            self._unfinished_copy_by_seed[state.seed] = next(copies, None)
+        copy = self._unfinished_copy_by_seed[state.seed]
+        return copy if copy is not None and transaction.rows("vetoes_of_run", state.key, LIKE_VETO) else None
+
+    def _later_retry(self, transaction: Transaction, family: set[int]) -> str | None:
+        """Return the newest retry of a family if it may still need a child run, which earlier ones may have missed."""
+        states = list(map(transaction.state, family))
+        children = [state for state in states if state.parent in family and not state.successor]
+        if not children:
+            return None
+        top = next(state for state in states if state.parent not in family)
+        newest = self._newest_retry(transaction, top)
+        if newest is None or newest.status is RunStatus.COMPLETED:
+            return None
+        if newest.ended_at is None:
+            return newest.id
+        is_kept = self._before is not None and newest.ended_at >= self._before
+        return newest.id if is_kept and any(child.status is not RunStatus.COMPLETED for child in children) else None
+
+    def _newest_retry(self, transaction: Transaction, run: RunState) -> RunState | None:
+        """Return the last successor of a run, if it has any, and remember it for all runs on the way."""
+        if not run.successor:
+            return None
+        if run.successor not in self._newest_by_id:
+            relatives = transaction.rows("runs_from_or_of_seed", run.seed)
+            _prefetch_runs(transaction, [run_id for _, run_id, *_ in relatives])
+        passed = list[str]()
+
+        def find(successor: str) -> RunState | None:
+            found = self._newest_by_id.get(successor) or transaction.find(successor)
+            if found is not None:
+                passed.append(successor)
+            return found
+
+        newest = last_successor(find, run.successor)
+        self._newest_by_id |= dict.fromkeys(passed, newest)
+        return newest
 
 
 def _predecessor(transaction: Transaction, state: RunState) -> RunState | None:
     """Return the run whose successor this one is."""
     origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
     return origin if origin is not None and origin.successor == state.id else None
-
-
-def _dependent_of(transaction: Transaction, family: set[int], before: int | None) -> str | None:
-    """Return an unfinished run outside the family that continues or started a member, and may read its results.
-
-    When pruning runs that ended `before` an instant, also a newer run whose retry would continue a child in the family.
-    """
-    for state in map(transaction.state, family):
-        parent = None if state.parent is None else transaction.state(state.parent)
-        if parent is not None and not parent.is_final and transaction.rows("in_past_chapter", state.key):
-            parent = None
-        successor = transaction.find(state.successor) if state.successor else None
-        for other in (parent, successor):
-            if other is not None and not other.is_final:  # the family has ended
-                return other.id
-        if (copy := _bound_by_rejection(transaction, state)) is not None:
-            return copy
-    return _later_retry(transaction, family, before)
-
-
-def _bound_by_rejection(transaction: Transaction, state: RunState) -> str | None:
-    """Return an unfinished retry or fork that may repeat a request which was rejected in a run."""
-    relatives = transaction.rows("runs_from_or_of_seed", state.seed)
-    copy = next((run_id for _, run_id, ended_at, _ in relatives if ended_at is None and run_id != state.seed), None)
-    return copy if copy is not None and transaction.rows("vetoes_of_run", state.key, LIKE_VETO) else None
-
-
-def _later_retry(transaction: Transaction, family: set[int], before: int | None) -> str | None:
-    """Return the newest retry of a family if it may still need a child run, which earlier retries may have missed."""
-    states = list(map(transaction.state, family))
-    children = [state for state in states if state.parent in family and not state.successor]
-    successor = next((state.successor for state in states if state.parent not in family), None)
-    newest = last_successor(transaction.find, successor) if children and successor else None
-    if newest is None or newest.status is RunStatus.COMPLETED:
-        return None
-    if newest.ended_at is None:
-        return newest.id
-    is_kept = before is not None and newest.ended_at >= before
-    return newest.id if is_kept and any(child.status is not RunStatus.COMPLETED for child in children) else None
 
 
 def _audit_decisions(transaction: Transaction, members: set[int], who: Acting | None) -> None:
@@ -298,10 +336,8 @@ def _heirs(transaction: Transaction, deleted: Sequence[RunState]) -> list[tuple[
     That is a remaining retry, fork or original, else the nearest run above it. Without any, the starts forget their
     run if an idempotency key can give its id to another.
     """
-    heir_by_id = {state.id: state.parent_id or state.started_in for state in deleted}
-    for state in deleted:
-        related = [run_id for _, run_id, *_ in transaction.rows("runs_from_or_of_seed", state.seed)]
-        heir_by_id[state.id] = next((one for one in related if one not in heir_by_id), heir_by_id[state.id])
+    relative_by_seed = _remaining_relative_by_seed(transaction, deleted)
+    heir_by_id = {state.id: relative_by_seed[state.seed] or state.parent_id or state.started_in for state in deleted}
     for run_id, heir in heir_by_id.items():
         seen = {run_id}
         while heir in heir_by_id and heir not in seen:
@@ -309,6 +345,17 @@ def _heirs(transaction: Transaction, deleted: Sequence[RunState]) -> list[tuple[
             heir = heir_by_id[heir]
         heir_by_id[run_id] = None if heir in seen else heir
     return sorted((one.id, heir_by_id[one.id]) for one in deleted if heir_by_id[one.id] or one.idempotency_key)
+
+
+def _remaining_relative_by_seed(transaction: Transaction, deleted: Sequence[RunState]) -> dict[str, str | None]:
+    """Return for the seed of each deleted run a retry, fork or original that remains; None if there is none."""
+    gone = {state.id for state in deleted}
+    relative_by_seed: dict[str, str | None] = dict.fromkeys(state.seed for state in deleted)
+    transaction.prefetch("runs_from_or_of_seed", ((seed,) for seed in relative_by_seed))
+    for seed in relative_by_seed:
+        related = (run_id for _, run_id, *_ in transaction.rows("runs_from_or_of_seed", seed))
+        relative_by_seed[seed] = next((run_id for run_id in related if run_id not in gone), None)
+    return relative_by_seed
 
 
 def _forget_successor(members: set[int], transaction: Transaction, member: int) -> None:

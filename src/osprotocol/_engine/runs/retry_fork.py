@@ -16,7 +16,7 @@ from osprotocol._runtime.compat.old_journals import counts_draws
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Previous
-from osprotocol._store import decisions
+from osprotocol._store import decisions, message_scope
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.contexts import after
@@ -138,7 +138,7 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
         labels=state.labels,
         idempotency_key=state.idempotency_key if state.status in _UNSUCCESSFUL else None,
         judged=bool(state.judged),
-        origin=_origin(source, new),
+        origin=_origin(transaction, source, new),
         seed=state.seed,
         start_at=state.wake_at if is_early else None,
         line=state.line and admission.main_queue(state.line),
@@ -155,7 +155,7 @@ def _start_after(transaction: Transaction, source: _Source, new: NewRun, review:
     )
 
 
-def _origin(source: _Source, new: NewRun) -> str:
+def _origin(transaction: Transaction, source: _Source, new: NewRun) -> str:
     """Return the JSON that says where the new run comes from, and from what its keys and random values derive."""
     state = source.state
     whole = source.kept if new.kind == "retry" else read_journal(source.events)
@@ -166,10 +166,16 @@ def _origin(source: _Source, new: NewRun) -> str:
         "repeats": source.repeats,
         **chapters.origin_fields(state, repeats=source.repeats),
         "countsDraws": counts_draws(whole, state),
+        **_continued_keys(transaction, source),
     }
-    if not source.repeats:
-        origin["keys"] = state.root_of_keys
     return encode(origin)
+
+
+def _continued_keys(transaction: Transaction, source: _Source) -> dict[str, object]:
+    """Return the fields of an origin that give the new run the keys and messages of its source, unless it repeats."""
+    if source.repeats:
+        return {}
+    return {"keys": source.state.root_of_keys, **message_scope.origin_fields(transaction, source.state)}
 
 
 def _hand_down(transaction: Transaction, source: _Source, key: int, judge: reapproval.Judge | None) -> None:
@@ -221,7 +227,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous: Previous) ->
         review.drop_decisions(earlier, kept)
 
     format = max(start.format, _format_after(transaction, earlier, review))
-    transaction.apply(None, _child_start_after(source, start, is_fork=is_fork)._replace(format=format))
+    transaction.apply(None, _child_start_after(transaction, source, start, is_fork=is_fork)._replace(format=format))
 
     _hand_down(transaction, source, start.key, reapproval.deny_all if repeats else None)
     review.warn(start.key)
@@ -238,7 +244,7 @@ def _repeats_child(transaction: Transaction, start: c.Start, previous: Previous,
     return previous.how != "retry" or earlier.successor is not None or has_copied_parent
 
 
-def _child_start_after(source: _Source, start: c.Start, *, is_fork: bool) -> c.Start:
+def _child_start_after(transaction: Transaction, source: _Source, start: c.Start, *, is_fork: bool) -> c.Start:
     """Return the start of a child run with what it takes over from the earlier one."""
     earlier, repeats = source.state, source.repeats
     origin = {
@@ -247,9 +253,8 @@ def _child_start_after(source: _Source, start: c.Start, *, is_fork: bool) -> c.S
         "repeats": repeats,
         "countsDraws": counts_draws(source.kept, earlier),
         **chapters.origin_fields(earlier, repeats=repeats),
+        **_continued_keys(transaction, source),
     }
-    if not repeats:
-        origin["keys"] = earlier.root_of_keys
     policy = continued(start.policy, "{}" if is_fork else earlier.policy)
     if start.has_declared_timeout and earlier.has_declared_timeout:
         policy = with_timeout_of(policy, earlier.policy)  # as in any retry, its worker may only lengthen it
