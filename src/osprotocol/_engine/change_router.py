@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from itertools import chain
 
 from osprotocol._engine.listeners import Listeners
 from osprotocol._engine.views.snapshots import StoredUpdate
+from osprotocol._engine.worker.callbacks import statuses_with_calls
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._engine.workflow_cache import WorkflowCache, Workflows
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.change_feed import ChangeFeed
-from osprotocol._store.interface import Interest, Reader, WriteWatcher
+from osprotocol._store.interface import Interest, Reader, WatchedRuns, WriteWatcher
 from osprotocol._store.transaction import Change
 from osprotocol.engine import Listener
+from osprotocol.protocol.run import RunStatus
 
 _LAST_CHANGE_S = 6.0
 """Long enough for the scan that finds a change whose notification was lost."""
@@ -52,6 +54,7 @@ class ChangeRouter(Interest):
         self._is_reloading = self._is_closed = False
         self._served = WorkflowCache(partial(self._names_served, with_callbacks=False))
         self._called_back = WorkflowCache(partial(self._names_served, with_callbacks=True))
+        self._statuses = WorkflowCache(lambda workflows: statuses_with_calls(workflows.values()))
         self.on_failover: list[Callable[[], None]] = []
         self.listeners = Listeners()
         self.membership: Membership | None = None
@@ -128,6 +131,14 @@ class ChangeRouter(Interest):
             return runs
         attempts, left, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
         return {key for key in runs if key in self.listeners or key in attempts or key in left or key in warm}
+
+    def watched_runs(self) -> WatchedRuns | None:
+        if self.membership is not None:
+            return None
+        return WatchedRuns(list(self.listeners), list(self._worker.callbacks.options_by_run))
+
+    def statuses_with_callbacks(self) -> Collection[RunStatus]:
+        return self._statuses.get() if self._worker.callbacks.may_call else ()
 
     def distribute(self, changes: dict[int, Change]) -> None:
         """Pass committed changes, from this process or another, to everything here that depends on them."""

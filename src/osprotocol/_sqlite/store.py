@@ -61,6 +61,14 @@ from osprotocol.errors import (
 
 _LOOK_UP_AFTER = 100_000
 """Instructions of SQLite's machine, a few milliseconds, after which it is asked whether the answer is still wanted."""
+_CATCH_UP_AFTER_US = 50_000
+"""What others can commit in this time is little enough to be read under the write lock."""
+_CATCH_UP_ROUNDS = 3
+"""Others commit while it reads, and may be quicker."""
+_BEHIND_US, _FEW_EVENTS = 1_000_000, 100
+"""A client is behind if it has left more than so many events unread for longer than this."""
+_TOMBSTONE = 0
+"""The run of the event that tells of deletions."""
 _log = logging.getLogger("osprotocol")
 
 
@@ -103,6 +111,8 @@ class Store:
         self._process = ForkGuard()
         self._writer: apsw.Connection | None = None
         self._data_version = -1
+        self._looked_at = 0
+        self._was_interested = False
         self._synchronous = durability
         self._closed = False
         self._opened = False
@@ -254,6 +264,8 @@ class Store:
         last_seen = self.ids.journal
         try:
             connection = self._connected()
+            self._catch_up(connection)
+            last_seen = self.ids.journal
             self._begin(connection, operations)
             group.external_changes = self._notice(connection)
             last_seen = self.ids.journal
@@ -300,6 +312,7 @@ class Store:
         """
         try:
             connection = self._connected()
+            self._catch_up(connection)
             self._take_turn(IMPATIENT_MS)
             set_busy_timeout(connection, IMPATIENT_MS)
             try:
@@ -371,26 +384,70 @@ class Store:
             changes, self._undelivered = self._undelivered, {}
         return changes
 
+    def _catch_up(self, connection: apsw.Connection) -> None:
+        """Read the backlog of a rest before taking the write lock, so that no other writer waits for that."""
+        for _ in range(_CATCH_UP_ROUNDS):
+            if self._has_turn or abs(self.clock.now() - self._looked_at) <= _CATCH_UP_AFTER_US:
+                return
+            with self.locks.reading():
+                merge_changes(self._undelivered, self._read_external(connection))
+
     def _read_external(self, connection: apsw.Connection) -> dict[int, Change]:
         """What other processes committed since we looked last; states that they changed are loaded again."""
+        now, is_interested = self.clock.now(), self.interest.is_interested()
         version = connection.execute("PRAGMA data_version").get
-        if version == self._data_version:
-            return {}
-        newest = connection.execute(QUERIES["last_ids"]).get
-        changes = self._changed_since(connection, self.ids.journal) if self._opened else {}
-        # Only now: what could not be read is looked for again.
-        self.ids.journal, self.ids.run, self.ids.request, self.ids.log = newest
-        self._data_version = version
-        self.has_external_commits = self._opened = True
+        changes: dict[int, Change] = {}
+        if version != self._data_version:
+            # One snapshot: a commit between two of the reads would be delivered in part, or twice.
+            with contextlib.nullcontext() if connection.in_transaction else connection:
+                newest = connection.execute(QUERIES["last_ids"]).get
+                changes = self._changed_since(connection, self.ids.journal, newest[0]) if self._opened else {}
+            # Only now: what could not be read is looked for again.
+            self.ids.journal, self.ids.run, self.ids.request, self.ids.log = newest
+            self._data_version = version
+            self.has_external_commits = self._opened = True
+        self._looked_at, self._was_interested = now, is_interested
         return changes
 
-    def _changed_since(self, connection: apsw.Connection, since: int) -> dict[int, Change]:
-        touched: set[Any] = {key for (key,) in connection.execute(QUERIES["runs_since"], (since,))}
+    def _is_keeping_up(self, connection: apsw.Connection, since: int, backlog: int) -> bool:
+        """Return whether a client follows all commits: something here depends on them, and it is not behind."""
+        if not self.interest.is_interested():
+            return False
+        if backlog <= _FEW_EVENTS:
+            return True
+        first_at: int = connection.execute(QUERIES["first_instant_since"], (since,)).get
+        unread_us = self.clock.now() - max(first_at, self._looked_at)
+        return self._was_interested and unread_us <= _BEHIND_US
+
+    def _runs_since(self, connection: apsw.Connection, since: int, backlog: int) -> tuple[set[int], set[int]]:
+        """Return the runs that were seen to have changed in the last events, and those of them that matter here.
+
+        After a rest, a client reads only the runs that it watches, so the length of the rest does not matter. It
+        leaves the callbacks that workflows declare to the workers, and to the clients that were keeping up.
+        """
+
+        def keys(query: str, *arguments: str) -> set[Any]:
+            return {key for (key,) in connection.execute(QUERIES[query], (since, *arguments))}
+
+        watched = self.interest.watched_runs()
+        if watched is None or backlog <= len(watched.keys) + len(watched.ids):
+            touched = keys("runs_since")
+            wanted = self.interest.watched_among(touched, is_served=False)
+        else:
+            touched = keys("watched_runs_since", encode([_TOMBSTONE, *watched.keys]), encode(watched.ids))
+            wanted = touched - {_TOMBSTONE}
+        statuses = self.interest.statuses_with_callbacks()
+        if statuses and (watched is None or self._is_keeping_up(connection, since, backlog)):
+            wanted = wanted | keys("runs_with_status_since", encode([status.value for status in statuses]))
+        return touched | wanted, wanted
+
+    def _changed_since(self, connection: apsw.Connection, since: int, newest: int) -> dict[int, Change]:
+        touched, wanted = self._runs_since(connection, since, backlog=newest - since)
         self.external_commits += 1
-        self.deletions += 0 in touched
-        if 0 in touched:  # the events by which we would notice the end of a deleted run are gone too
+        self.deletions += _TOMBSTONE in touched
+        if _TOMBSTONE in touched:  # the events by which we would notice the end of a deleted run are gone too
             touched |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
-        mine = self.interest.watched_among(touched) | (touched & self.owned.keys())
+        mine = wanted | (touched & self.owned.keys())
         if self.owner is not None:  # a worker looks for all that is ready or due when it joins
             ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
             self.ready += ready

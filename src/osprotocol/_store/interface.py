@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota
@@ -14,6 +14,7 @@ from osprotocol._store.queries import Dialect
 from osprotocol._store.reader import Reader as Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol.errors import OSProtocolError
+from osprotocol.protocol.run import RunStatus
 
 
 class CommitBatch:
@@ -101,6 +102,13 @@ class Liveness(Protocol):
         """As `is_alive`, but False while its death may have gone unnoticed."""
 
 
+class WatchedRuns(NamedTuple):
+    """The runs of which a client must not miss a change. It knows some by their keys, and others by their ids."""
+
+    keys: list[int]
+    ids: list[str]
+
+
 class Interest:
     """What a process needs to know of other processes' commits; here, everything. Used from any thread.
 
@@ -130,6 +138,14 @@ class Interest:
     def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
         """Return those of some runs whose changes matter. `is_served`: they may have callbacks here."""
         return runs
+
+    def watched_runs(self) -> WatchedRuns | None:
+        """Return the runs that have a handle or callbacks of their start here; None if any run may matter."""
+        return None
+
+    def statuses_with_callbacks(self) -> Collection[RunStatus]:
+        """Return the statuses for which a workflow of this process declares a callback."""
+        return ()
 
 
 class Store(Protocol):

@@ -227,6 +227,12 @@ def _claim(transaction: Transaction, events: list[tuple[int, int]]) -> list[bool
     return [is_ours[event] for event in events]
 
 
+def statuses_with_calls(workflows: Iterable[Workflow[..., Any]]) -> frozenset[RunStatus]:
+    """Return the statuses for which any of some workflows declares a callback."""
+    declared = [workflow.options for workflow in workflows if workflow.options.has_functions]
+    return frozenset(status for status in RunStatus if any(_has_call(options, status) for options in declared))
+
+
 def _has_call(options: RunOptions, status: RunStatus) -> bool:
     at_end = {
         RunStatus.COMPLETED: options.on_complete,

@@ -44,6 +44,18 @@ WHERE id > ? ORDER BY id LIMIT ?;
 -- name: runs_since
 SELECT run FROM journal WHERE id > ?;
 
+-- name: runs_with_status_since
+SELECT run FROM journal WHERE id > ? AND status IN (SELECT value FROM json_each(?));
+
+-- Those among some keys and ids. It reads one event of each, however many the journal has.
+-- name: watched_runs_since
+SELECT watched FROM (
+  SELECT value AS watched FROM json_each(?2) UNION ALL SELECT key FROM runs WHERE id IN (SELECT value FROM json_each(?3))
+) WHERE (SELECT id FROM journal WHERE run = watched ORDER BY number DESC LIMIT 1) > ?1;
+
+-- name: first_instant_since
+SELECT at FROM journal WHERE id > ? ORDER BY id LIMIT 1;
+
 -- Begins each search for ready runs, with the marks of `queries.py`. `heads` hops through the index from lane to lane,
 -- so workflows without ready runs cost nothing.
 -- name: with_ready_lanes
