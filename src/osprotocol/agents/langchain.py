@@ -49,6 +49,7 @@ from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent
 from osprotocol.agents._langgraph.handover import hand_over, handover, without_durable
 from osprotocol.agents._langgraph.stopping import note_result
+from osprotocol.agents._langgraph.timeouts import timed_call
 from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._verdicts import History, Verdict
@@ -156,7 +157,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
             model = with_steps(request.model, self._streams, self._model_settings)
         else:  # only the answer is stored: what the agent and other middleware make of it, they make again
             model = durable_model(request.model, stream=self._streams, **self._model_settings)
-        response = await handler(request.override(model=model))
+        response = await timed_call(partial(handler, request.override(model=model)))
         if workflow_context() is not None:
             note_result(get_config(), response.result)
         return response
@@ -174,7 +175,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
             turn.join(self, self._streams)
         guards = None if workflow_context() is None else tool_guards.get()
         if guards is None:
-            return await self._try(request, handler, None)
+            return await timed_call(partial(self._try, request, handler, None))
         guards.durable = self
         return await guards.make_try(label_of(request), partial(self._try, request, handler, guards), guards.dump)
 

@@ -14,7 +14,7 @@ require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
 from functools import partial
 
-from pydantic_ai.agent import AbstractAgent, CallToolsNode, EventStreamHandler, ModelRequestNode
+from pydantic_ai.agent import AbstractAgent, CallToolsNode, EventStreamHandler, ModelRequestNode, UserPromptNode
 from pydantic_ai.capabilities import (
     AbstractCapability,
     CombinedCapability,
@@ -62,6 +62,7 @@ from osprotocol.agents._pydantic_ai.outputs import kind_in
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, mark_unknown_outcomes, run_of
 from osprotocol.agents._pydantic_ai.steps import InSteps, Messages, Steps, called_tool, guards_of, leave_function_step
 from osprotocol.agents._pydantic_ai.values import WithTypes
+from osprotocol.agents._pydantic_ai.warnings import warn_of_run_handler
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._transcript import Transcript
 from osprotocol.agents.policy import Policy
@@ -82,7 +83,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
         stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
         models: as in `pydantic_ai.durable_exec.BaseDurabilityCapability`.
-        event_stream_handler: as in `BaseDurabilityCapability`. Each tool event becomes a step.
+        event_stream_handler: gets the agent's events inside steps, so a replay does not repeat them. Each tool event
+            becomes a step. A handler given to ``agent.run`` gets them again at each replay, and the run warns.
         name: the name of the agent in the names of its steps. Default: the agent's own.
 
     Survives a crash: each model response, each tool result with its changes to `deps` and to the usage, and each
@@ -157,7 +159,9 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         run = run_of(ctx)
         if run.transcript.unsettled:  # for a node that `iter` has streamed, this hook comes afterwards
             run.drafted_step = ctx.run_step
-        if isinstance(node, ModelRequestNode):
+        if isinstance(node, UserPromptNode) and self.in_durable_context:
+            warn_of_run_handler(self.name)
+        elif isinstance(node, ModelRequestNode):
             run.results.clear()
             add_notices(run, [node.request])
             mark_unknown_outcomes([*ctx.messages, node.request])

@@ -557,7 +557,7 @@ async def iterate(run):
     return await run.host(nodes())
 
 
-@suite.program("Event handlers", LOOKS_AND_PAYS, expected=["look_up", "pay"])
+@suite.program("`Durable(event_stream_handler=...)`", LOOKS_AND_PAYS, expected=["look_up", "pay"])
 async def event_handler(run):
     async def handle(ctx, events):
         ctx.deps.extend([event.part.tool_name async for event in events if event.event_kind == "function_tool_call"])
@@ -565,6 +565,29 @@ async def event_handler(run):
     seen, option = [], {"event_stream_handler": handle}
     await output_of(run, agent_of(run, look_up, pay, durable=option), deps=seen, **({} if run.ctx else option))
     return seen
+
+
+RUN_HANDLER = "`event_stream_handler` of `run` or `run_stream`"
+USE_DURABLE = "pass it as Durable(event_stream_handler=...)"
+
+
+async def ignore_events(ctx, events):
+    async for _ in events:
+        pass
+
+
+@suite.program(RUN_HANDLER, LOOKS_AND_PAYS, notes=USE_DURABLE, expected="order 7 | paid 5")
+async def handler_of_run(run):
+    return await output_of(run, agent_of(run, look_up, guarded()), event_stream_handler=ignore_events)
+
+
+@suite.program(RUN_HANDLER, LOOKS_AND_PAYS, notes=USE_DURABLE, expected="order 7 | paid 5")
+async def handler_of_run_stream(run):
+    async def output():
+        async with agent_of(run, look_up, guarded()).run_stream("Go.", event_stream_handler=ignore_events) as stream:
+            return await stream.get_output()
+
+    return await run.host(output())
 
 
 @suite.program("Hooks", LOOKS_AND_PAYS, expected="ORDER 7 | PAID 5")

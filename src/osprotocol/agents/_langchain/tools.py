@@ -32,6 +32,7 @@ from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
 from osprotocol.agents._langgraph.handover import handover
 from osprotocol.agents._langgraph.keys import Calls, Visit
+from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes
 from osprotocol.agents._langgraph.scratch import Scratch
 from osprotocol.agents._langgraph.servers import server_of
 from osprotocol.agents._langgraph.state import digest_of
@@ -137,6 +138,7 @@ class ToolStep(WithEffects):
         errors = _Errors() if self._settings.get("retry") else None
         try:
             with (
+                stopping_nested_nodes(),
                 self._keyed(enter, visit),
                 self._events.recording(expose),
                 noting_writes(self._writes),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextvars import ContextVar
+from functools import partial
 from itertools import takewhile
 from typing import Any
 from uuid import UUID
@@ -20,6 +21,7 @@ from osprotocol.agents._calls import Call
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._langgraph.keys import model_call
 from osprotocol.agents._langgraph.stream_usage import would_lose_usage
+from osprotocol.agents._langgraph.timeouts import on_call_timeout
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._transcript import Draft, Said, Transcript
 from osprotocol.agents._usage import has_budget
@@ -130,6 +132,7 @@ class Sender(BaseCallbackHandler):
     def _draft(self, run_id: UUID) -> Draft:
         if run_id not in self._by_run:
             self._by_run[run_id] = self.transcript.draft(into=self.drafts)
+            on_call_timeout(partial(self.transcript.fail, self._by_run[run_id]))
         return self._by_run[run_id]
 
     def on_llm_new_token(self, token: Any, *, chunk: Any = None, run_id: UUID, tags: Any = None, **kwargs: Any) -> None:

@@ -21,12 +21,14 @@ from langgraph.prebuilt import ToolNode
 from langgraph.runtime import get_runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
+from osprotocol._definition.options import timeout_of
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
+from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes, with_node_guard
 from osprotocol.agents._langgraph.retries import wait_for_try
 from osprotocol.agents._langgraph.savers import NodeSaver
 from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, sender
@@ -39,12 +41,14 @@ from osprotocol.agents._langgraph.state import (
 )
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.store import StepStore, noting_writes
+from osprotocol.agents._langgraph.timeouts import timing_calls
 from osprotocol.agents._langgraph.tools import NodeTools, node_tools, state_for_tools
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.timeout import Timeout
 
 Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
@@ -164,9 +168,11 @@ class NodeStep:
 
         Args:
             policies: None for an edge, which is tried again with its node.
-            settings: of the step.
+            settings: of the step. Their timeout is for each call that `Durable` makes in it.
             tools: the node, if it is a `ToolNode`.
         """
+        settings = StepSettings(**settings)
+        timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
         await self._wait_for_try(policies)
         parts = parts_of_state(self._state) if policies is not None else {}
         own = own_options(self._config)
@@ -182,7 +188,7 @@ class NodeStep:
             found = await as_step(
                 self._name,
                 self._place,
-                partial(self._execute, shared, sending),
+                partial(self._execute, shared, sending, timeout),
                 codec=WithEffects(**self._effects),
                 settings=never_repeated(settings) if self._name in self._run.at_most_once else settings,
                 raises=(Exception,),
@@ -243,7 +249,7 @@ class NodeStep:
         names = (part.partition(":")[0] for part in self._options["checkpoint_ns"].split("|"))
         return "|".join(f"{name}:{self._progress.name}" for name in names)
 
-    async def _execute(self, shared: dict[str, Any], sending: Sender | None) -> dict[str, Any]:
+    async def _execute(self, shared: dict[str, Any], sending: Sender | None, timeout: Timeout | None) -> dict[str, Any]:
         self._is_replayed, is_finished = False, False
         changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         graphs = partial(self._calls.number, "graphs", self._options[SCRATCHPAD].subgraph_counter)
@@ -256,11 +262,13 @@ class NodeStep:
                 step.discard_parts_of(self._repeats)
         try:
             with (
+                timing_calls(timeout),
+                stopping_nested_nodes(),
                 metering(current_step()),
                 setting(sender, sending),
                 noting_writes(self._effects["writes"]),
                 self._calls.keyed(),
-                using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
+                using(with_node_guard(self._config), {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
                 (answers := Answers(own, self._progress.callers)).matching() as config,
                 setting(
                     node_tools, NodeTools(self._name, self._calls, answers, shared, self._send, self._effects, beside)
