@@ -166,6 +166,22 @@ async def noise(ctx: Context) -> None:
     await ctx.step(in_process)
     print("the end", file=sys.stderr)
 """
+FILTERING = """
+import logging, sys
+from osprotocol import Context, step, workflow
+
+@step
+def log() -> None:
+    for handler in logging.root.handlers:
+        handler.addFilter(lambda record: record.msg != "<hidden>")
+    logging.getLogger("shop").warning("<hidden>")
+    logging.getLogger("shop").warning("<shown>")
+
+@workflow
+async def noise(ctx: Context) -> None:
+    await ctx.step(log)
+    print("the end", file=sys.stderr)
+"""
 ADVICE = "or pass force=True"
 
 
@@ -200,6 +216,13 @@ def test_records_of_django_and_celery_are_printed_once(folder: Path, osp: Osp, d
     pytest.importorskip("celery")
     printed = output_of_worker(folder, osp, FRAMEWORKS.format(debug=debug))
     assert [printed.count(f"<{name}>") for name in ("warning", "error", "celery")] == [1, 1, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("log_format", ["text", "json"])
+def test_a_filter_that_the_application_adds_to_our_handler_applies(folder: Path, osp: Osp, log_format: str) -> None:
+    printed = output_of_worker(folder, osp, FILTERING, "--log-format", log_format)
+    assert (printed.count("<hidden>"), printed.count("<shown>")) == (0, 1)
 
 
 @pytest.mark.slow

@@ -53,7 +53,7 @@ class _JsonHandler(RootHandler, logging.StreamHandler[TextIO]):
     """Writes the records that no other handler has printed. `json_log` makes every stream handler write JSON."""
 
     def filter(self, record: logging.LogRecord) -> bool:
-        return not is_printed(record)
+        return not is_printed(record) and bool(super().filter(record))
 
 
 class _StderrHandler(RootHandler):
@@ -65,7 +65,7 @@ class _StderrHandler(RootHandler):
 
     def filter(self, record: logging.LogRecord) -> bool:
         """Pass a run's record unless it is printed, and another only if it reaches no handler, like ``lastResort``."""
-        if is_printed(record):
+        if is_printed(record) or not super().filter(record):
             return False
         if hasattr(record, "run_id"):
             return True
