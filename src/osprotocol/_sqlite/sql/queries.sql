@@ -49,9 +49,9 @@ SELECT run FROM journal WHERE id > ? AND status IN (SELECT value FROM json_each(
 
 -- Those among some keys and ids. It reads one event of each, however many the journal has.
 -- name: watched_runs_since
-SELECT watched FROM (
-  SELECT value AS watched FROM json_each(?2) UNION ALL SELECT key FROM runs WHERE id IN (SELECT value FROM json_each(?3))
-) WHERE (SELECT id FROM journal WHERE run = watched ORDER BY number DESC LIMIT 1) > ?1;
+SELECT value FROM json_each(?2) WHERE (SELECT id FROM journal WHERE run = json_each.value ORDER BY number DESC LIMIT 1) > ?1
+UNION ALL SELECT key FROM runs WHERE id IN (SELECT value FROM json_each(?3))
+AND (SELECT id FROM journal WHERE run = runs.key ORDER BY number DESC LIMIT 1) > ?1;
 
 -- name: first_instant_since
 SELECT at FROM journal WHERE id > ? ORDER BY id LIMIT 1;
