@@ -391,7 +391,8 @@ class _Guard(BaseCallbackHandler):
 
 
 _guard: ContextVar[_Guard | None] = ContextVar("osprotocol_langchain_guard", default=None)
-register_configure_hook(_guard, inheritable=True)
+# Not inherited, so it comes last: once a handler has raised, LangChain never awaits the coroutines of later ones.
+register_configure_hook(_guard, inheritable=False)
 
 
 async def _guarded(agents: frozenset[str], handler: Handler, request: ToolCallRequest) -> Result:
