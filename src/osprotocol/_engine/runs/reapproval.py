@@ -23,7 +23,7 @@ from osprotocol._store.directory import eligibility_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
 from osprotocol._store.rows import LogRow, run_of_row
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import InvalidTransitionError, _prices
@@ -205,6 +205,9 @@ def decided_children(transaction: Transaction, deleted: set[int]) -> list[str]:
         )
 
     runs = list(map(transaction.state, sorted(deleted)))
+    retried = {run.key for run in runs if run.successor}
+    of_retried_parents = (run for run in runs if run.parent in retried)
+    _prefetch(transaction, [run for run in of_retried_parents if run.length <= SHORT_JOURNAL_EVENTS])
     return [
         run.id for run, has_decisions in zip(runs, transaction.for_each(is_decided, runs), strict=True) if has_decisions
     ]
