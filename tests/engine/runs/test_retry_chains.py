@@ -10,7 +10,11 @@ from typing import Any
 import apsw
 import pytest
 
-from osprotocol import Context, Execution, current_step, step, testing, workflow
+from osprotocol import ApprovalConfig, Context, Execution, current_step, step, testing, workflow
+from osprotocol._engine.runs.reapproval import Review, deny_all
+from osprotocol._lifecycle.request_checks import approval_request
+from osprotocol._store.transaction import Transaction
+from tests.services.opening import engine_of
 
 _down: set[str] = set()
 _keys: list[tuple[str, str]] = []
@@ -87,3 +91,27 @@ async def test_a_late_retry_receives_a_message_to_the_first_run(
             assert await client.prune(older_than=timedelta(hours=1)) == 4
         _down.clear()
         assert await (await run.retry()).result == "hello"
+
+
+@pytest.mark.parametrize("is_gated", [False, True])
+@pytest.mark.parametrize("order", [1, -1], ids=["oldest first", "newest first"])
+async def test_reviews_of_one_chain_agree_on_the_gate_of_its_first_run(is_gated: bool, order: int) -> None:
+    async with testing.connect() as client:
+        engine = engine_of(client)
+        runs = [await client.start(sending.with_options(start_at=timedelta(hours=1)))]
+        if is_gated:
+            await engine.execute(
+                runs[0].id, approval_request(0, None, None, "Go?", ApprovalConfig(), None, "return", None)
+            )
+            await runs[0].approve(by="ann")
+        await client.clock.advance(timedelta(hours=1))
+        for _ in range(3):
+            runs.append(await retried(runs[-1], 1))
+        await runs[-1].wait()
+
+        def review(transaction: Transaction) -> list[bool]:
+            shared: dict[int, bool] = {}
+            states = [transaction.find(run.id) for run in runs[::order]]
+            return [Review(transaction, deny_all, shared).has_decisions(state) for state in states if state]
+
+        assert await engine.writer.execute(review) == [is_gated] * 4
