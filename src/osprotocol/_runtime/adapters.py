@@ -36,7 +36,7 @@ from osprotocol._runtime.hosting.hosted import Hosted, hosting, recent_snapshots
 from osprotocol._runtime.hosting.numbering import subject_of_next
 from osprotocol._runtime.hosting.parallel_calls import ParallelCalls as ParallelCalls
 from osprotocol._runtime.hosting.topics import FirstSeen, current_topic, subject_and_topic
-from osprotocol._runtime.operations.call_timeouts import CallTimeouts as CallTimeouts
+from osprotocol._runtime.operations.call_timeouts import CallTimeouts
 from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.inputs import InterruptAnswer as InterruptAnswer
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
@@ -561,7 +561,17 @@ def as_agent_step(running: CurrentStep | None) -> AgentStep | None:
     return running if isinstance(running, RunningStep) else None
 
 
-def call_timeouts_of(running: CurrentStep, timeout_ms: int) -> CallTimeouts:
+class TimedCalls(Protocol):
+    """Gives each call within a step a timeout of its own, which the step's code may catch."""
+
+    async def run(self, call: Callable[[], Awaitable[T]]) -> T:
+        """Make a call, and raise `StepTimedOutError` if it takes too long."""
+
+    def note_failure(self) -> None:
+        """Note that the step fails. After a timeout, it then counts as cut off."""
+
+
+def call_timeouts_of(running: CurrentStep, timeout_ms: int) -> TimedCalls:
     """Return a timeout for single calls within a step that a worker in this process executes."""
     assert isinstance(running, RunningStep)
     return CallTimeouts(running, timeout_ms)

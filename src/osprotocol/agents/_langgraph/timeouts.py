@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from langgraph.errors import GraphBubbleUp
 
-from osprotocol._runtime.adapters import CallTimeouts, call_timeouts_of
+from osprotocol._runtime.adapters import TimedCalls, call_timeouts_of
 from osprotocol.agents._hosted import setting
 from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes
 from osprotocol.context import current_step
@@ -17,7 +17,7 @@ from osprotocol.errors import StepTimedOutError
 from osprotocol.protocol.timeout import Timeout
 
 T = TypeVar("T")
-_timeouts: ContextVar[CallTimeouts | None] = ContextVar("osprotocol_langgraph_timeouts", default=None)
+_timeouts: ContextVar[TimedCalls | None] = ContextVar("osprotocol_langgraph_timeouts", default=None)
 _undos: ContextVar[list[Callable[[], None]] | None] = ContextVar("osprotocol_langgraph_undos", default=None)
 
 
