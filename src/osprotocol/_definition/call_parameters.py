@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+import re
+from collections.abc import Collection, Mapping, Sequence
 from datetime import date, time
 from functools import cached_property
 from inspect import BoundArguments, Parameter, Signature
 from types import GenericAlias
 from typing import Any, Final, Optional
 
+from pydantic import ValidationError
+
 from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.traversal import levels_of
 from osprotocol._values.serialization.codec import Report
 from osprotocol._values.serialization.substitution import is_lazy_text
-from osprotocol.errors import InvalidValueError
+from osprotocol.errors import InvalidValueError, _wording
 
 POSITIONAL: Final = "__positional__"
 """A field beside the arguments: how many were passed by position, if that is fewer than the function allows."""
@@ -59,9 +61,12 @@ class CallParameters(Parameters):
         if not self._is_decorated:
             values.pop(POSITIONAL, None)
             # A default such as a sentinel need not be stored: the worker's code has it.
-            with suppress(InvalidValueError):
+            try:
                 if self._unstored <= values.keys():
                     return super().dump((), values, report)
+            except InvalidValueError as error:
+                if _rejects_only(error, values):
+                    raise  # to validate them again would double the cost, and find their iterators used up
         return self._codec.dump(values, report or self._warn)[0]
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
@@ -100,6 +105,14 @@ class CallParameters(Parameters):
         parameters = list(self._signature.parameters.values())
         last = max((at for at, one in enumerate(parameters) if one.kind in unnamed and one.name in values), default=0)
         return {one.name: one.default for one in parameters[:last] if one.default is not one.empty}
+
+
+def _rejects_only(error: InvalidValueError, names: Collection[str]) -> bool:
+    """Return whether an error comes from validation, and lists only problems in these arguments."""
+    if not isinstance(error.__context__, ValidationError):
+        return False
+    paths = (path for path, message in error.problems if not _wording.is_problem_count(message))
+    return all(re.split(r"[.\[]", path.removeprefix("$."))[0] in names for path in paths)
 
 
 def _stays_in_code(default: Any, is_undeclared: bool) -> bool:

@@ -22,8 +22,8 @@ from osprotocol._lifecycle.schema_patterns import (
     Pattern,
     keyword_for,
 )
-from osprotocol._lifecycle.schema_samples import Sample
 from osprotocol._values.problems import MAX_LISTED, Problems, path_of, shortened
+from osprotocol._values.samples import SAMPLE_LENGTH, Sample
 from osprotocol._values.schemas.reader import CONVERTED, DECIMAL, OTHER_NAMES, resolve
 
 if TYPE_CHECKING:
@@ -43,8 +43,6 @@ _WORK: Final = 5_000_000
 _WORK_PER_PART: Final = 32
 _WORK_TO_EXPLAIN: Final = 100_000
 """The same for naming what is wrong, which is much slower than finding that something is."""
-_SAMPLE_LENGTH: Final = 2 * MAX_LISTED
-"""How many items of each long list or object are searched for problems first."""
 _MOST_COUNTED: Final = 1_000
 _MOST_REPAIRS: Final = 20
 
@@ -99,7 +97,7 @@ def problems_in(value: Any, schema: Any, strictness: Strictness = Strictness.WHO
 
 def _problems_in_sample(value: Any, validator: Validator, workload: Workload, strictness: Strictness) -> Problems:
     """Return the problems in the first items of a value's long lists and objects; none if it has no long ones."""
-    sample = Sample(value, _SAMPLE_LENGTH)
+    sample = Sample(value, SAMPLE_LENGTH)
     if not sample.cut_paths or not _can_explain(workload, sizes_by_depth(sample.value)):
         return ()
     problems = problems_from(validator.iter_errors(sample.value), strictness, sample.cut_paths)

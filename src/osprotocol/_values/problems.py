@@ -35,6 +35,11 @@ def problems_of(error: ValidationError) -> Problems:
     count = error.error_count()
     if count <= MAX_LISTED:
         return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False))
+    return first_problems(error, count)
+
+
+def first_problems(error: ValidationError, count: int) -> Problems:
+    """Return the first of pydantic's many errors, followed by a count."""
     # Pydantic returns only all errors at once, and writes them as JSON much faster than it builds their objects.
     items = _items_in(error.json(include_url=False, include_context=False, include_input=False))
     first = [(path_of(item["loc"]), item["msg"]) for item in islice(items, _FIRST_LISTED)]

@@ -18,7 +18,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, cast, get_origin
 
 from pydantic import ValidationError
-from pydantic_core import from_json, to_json
+from pydantic_core import SchemaValidator, from_json, to_json
 
 from osprotocol._foundation import limits
 from osprotocol._values.annex import PROVENANCE, Notes, annex_for, has_annex, notes_in
@@ -30,6 +30,7 @@ from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.inspection.traversal import PLAIN, classes_in, is_too_deep
 from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
+from osprotocol._values.samples import sampled_problems
 from osprotocol._values.serialization.binary import as_utf8
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
@@ -107,6 +108,10 @@ class _Drained(NamedTuple):
 
     value: Any
     classes: set[type]
+
+
+def _validate_as_json(validator: SchemaValidator, value: Any) -> Any:
+    return validator.validate_json(to_json(value))
 
 
 class Codec(Generic[T]):
@@ -205,10 +210,17 @@ class Codec(Generic[T]):
         """
         if self.annotation is Any:
             return value  # type: ignore[no-any-return]
+        validate = (self._compiled or self.prepare()).usual.validate_python
         try:
-            return (self._compiled or self.prepare()).usual.validate_python(value)  # type: ignore[no-any-return]
+            return validate(value)  # type: ignore[no-any-return]
         except ValidationError as error:
-            raise InvalidValueError(self.what, problems_of(error)) from None
+            raise self._invalid(error, lambda: value, validate) from None
+
+    def _invalid(
+        self, error: ValidationError, get_value: Callable[[], Any], validate: Callable[[Any], object]
+    ) -> InvalidValueError:
+        problems = problems_of(error) if self._runs_user_code else sampled_problems(error, get_value, validate)
+        return InvalidValueError(self.what, problems)
 
     def load(self, data: bytes | str) -> T:
         """The value that was stored.
@@ -228,10 +240,11 @@ class Codec(Generic[T]):
             value = self._restoring(self.read_members, data, notes)[0]
         else:
             compiled = self._compiled or self.prepare()
+            validator = compiled.exact if notes and "exact" in notes else compiled.usual
             try:
-                value = (compiled.exact if notes and "exact" in notes else compiled.usual).validate_json(data)
+                value = validator.validate_json(data)
             except ValidationError as error:
-                raise InvalidValueError(self.what, problems_of(error)) from None
+                raise self._invalid(error, partial(from_json, data), partial(_validate_as_json, validator)) from None
         return self._restoring(restore, value, notes) if notes else value  # type: ignore[no-any-return]
 
     def read_members(self, data: bytes | str, notes: Notes) -> tuple[Any, bool]:
