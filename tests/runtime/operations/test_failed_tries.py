@@ -16,6 +16,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, scoped_sessio
 
 from osprotocol import Context, Retry, around_step, current_step, step, task, testing, workflow
 from osprotocol._definition.hooks import step_hooks
+from osprotocol._runtime.core.pools import thread_garbage
 from osprotocol.errors import StepFailedError
 from tests.patience import PATIENCE_S
 from tests.processes.waiting import until
@@ -372,6 +373,35 @@ async def test_every_step_of_a_burst_runs_although_each_ends_its_thread():
 
     async with testing.connect(autojump=False):
         assert await (await job.start()).result == 50
+
+
+async def test_a_retry_that_waits_for_the_connection_of_its_first_try_gets_it(tmp_path, monkeypatch):
+    """Without the guide's hook, the first try's session is left in a reference cycle when its thread ends."""
+    engine = create_engine(f"sqlite:///{tmp_path}/club.db", pool_size=1, max_overflow=0, pool_timeout=PATIENCE_S)
+    session = scoped_session(sessionmaker(engine))
+
+    def work():
+        session.connection()
+        if current_step().attempt == 1:
+            raise ConnectionError("busy")
+        session.remove()
+        return current_step().attempt
+
+    monkeypatch.setattr(thread_garbage, "_LEAST_PAUSE_S", 0)
+    thresholds = gc.get_threshold()
+    gc.set_threshold(0)  # enabled, but as in an idle worker, nothing starts it
+    gc.enable()
+    try:
+        assert await result_of(as_step(work, is_async=False, retry=RETRIES["plain"])) == 2
+    finally:
+        gc.set_threshold(*thresholds)
+    engine.dispose()
+
+
+def test_no_collection_is_started_while_the_program_has_disabled_the_collector():
+    before = set(threading.enumerate())
+    thread_garbage.ThreadGarbage().collect_after(threading.current_thread())
+    assert set(threading.enumerate()) <= before
 
 
 class Base(DeclarativeBase):

@@ -16,6 +16,7 @@ from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from osprotocol._foundation import limits
 from osprotocol._runtime.core.pools.slots import Slots
+from osprotocol._runtime.core.pools.thread_garbage import ThreadGarbage
 from osprotocol._runtime.django_connections import step_threads
 
 P = ParamSpec("P")
@@ -69,6 +70,7 @@ class StepThreads(Executor):
         self._is_next_urgent = self._is_settling = False
         self._threads: set[threading.Thread] = set()
         self._retiring: set[int] = set()
+        self._garbage = ThreadGarbage()
 
     @property
     def native_ids(self) -> list[int | None]:
@@ -154,6 +156,7 @@ class StepThreads(Executor):
                 del job  # the error's traceback leads to this frame
                 self._retiring.remove(threading.get_ident())
                 self._wake_loop()
+                self._garbage.collect_after(threading.current_thread())
                 return False
 
     def _call(self, future: asyncio.Future[Any], function: Callable[[], Any]) -> None:
@@ -182,6 +185,7 @@ class StepThreads(Executor):
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """End the idle threads now, and the others after their call. No call is cancelled."""
+        self._garbage.close()
         with self._lock:
             idle, self._idle, self._size = self._idle, [], 0
             self._waking += len(idle)
