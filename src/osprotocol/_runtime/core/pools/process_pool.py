@@ -105,7 +105,7 @@ class StepProcesses:
         """End a process after its SIGTERM, unless a deploy may have sent one to every process."""
         if not self.is_sure_of_no_sigterm():
             return
-        session.has_sigterm = True
+        session.note_sigterm()
         if session in self._idle:
             self._idle.remove(session)
             self._retire(session)

@@ -110,6 +110,10 @@ class Session:
         self.is_stopped = True
         self.process.kill()
 
+    def note_sigterm(self) -> None:
+        """Set `has_sigterm`."""
+        self.has_sigterm = True
+
     def withhold(self) -> None:
         """Stop the call, whose run is about to leave the worker."""
         self.is_withheld = True
