@@ -40,11 +40,17 @@ class AbandonedBlocks:
     def find_around(self, position: str) -> list[Block]:
         """Return the outermost block around a position that can be abandoned, and the open ones in it, inner first."""
         around = filter(None, map(self._open_blocks.get, reversed(list(groups_around(position)))))
-        outermost = next(filter(self._can_be_abandoned, around), None)
+        intact = (block for block in around if not self._has_undo_at(block, position))
+        outermost = next(filter(self._can_be_abandoned, intact), None)
         if outermost is None:
             return []
         inner = [block for at, block in self._open_blocks.items() if at.startswith(outermost.body)]
         return [*reversed(inner), outermost]
+
+    def _has_undo_at(self, block: Block, position: str) -> bool:
+        """Return whether the code differs where the journal has an undo. It has claimed that record in vain."""
+        record = self._attempt.history.recorded.get(position)
+        return record is not None and record.kind == SAGA and position.startswith(block.body)
 
     def _can_be_abandoned(self, block: Block) -> bool:
         attempt, recorded = self._attempt, self._recorded.get(block.position)
