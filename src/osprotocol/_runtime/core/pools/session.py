@@ -111,7 +111,7 @@ class Session:
         self.process.kill()
 
     def note_sigterm(self) -> None:
-        """Set `has_sigterm`."""
+        """Take no further call, since the process has received a SIGTERM."""
         self.has_sigterm = True
 
     def withhold(self) -> None:

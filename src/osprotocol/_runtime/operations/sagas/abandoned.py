@@ -48,9 +48,9 @@ class AbandonedBlocks:
         return [*reversed(inner), outermost]
 
     def _has_undo_at(self, block: Block, position: str) -> bool:
-        """Return whether the code differs where the journal has an undo. It has claimed that record in vain."""
+        """Return whether the code differs at a recorded undo, which `has_all_undos` misses once it is claimed."""
         record = self._attempt.history.recorded.get(position)
-        return record is not None and record.kind == SAGA and position.startswith(block.body)
+        return record is not None and _is_undo_in(block, position, record.kind)
 
     def _can_be_abandoned(self, block: Block) -> bool:
         attempt, recorded = self._attempt, self._recorded.get(block.position)
@@ -93,4 +93,8 @@ class AbandonedBlocks:
 def has_all_undos(attempt: Attempt, block: Block) -> bool:
     """Return whether the replayed code has registered every undo that the journal has in a block."""
     unclaimed = attempt.cursor.unclaimed.items()
-    return not any(record.kind == SAGA and position.startswith(block.body) for position, record in unclaimed)
+    return not any(_is_undo_in(block, position, record.kind) for position, record in unclaimed)
+
+
+def _is_undo_in(block: Block, position: str, kind: str) -> bool:
+    return kind == SAGA and position.startswith(block.body)
