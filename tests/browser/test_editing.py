@@ -58,7 +58,7 @@ async def test_generated_payloads_keep_every_field_but_the_edited_one(
         await page.get_by_label("Counter").fill("2")
         for box in await page.locator("[data-viewed]").all():
             await box.check()
-        async with page.expect_navigation():
+        async with page.expect_event("load"):  # `expect_navigation` also ends when a script rewrites the address
             await press(page, "Approve")
         assert await execution.result == exactly(generated(seed).model_copy(update={"counter": 2})), seed
 
