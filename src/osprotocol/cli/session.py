@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.exit import process_exit
-from osprotocol._foundation.platform import check_sqlite, raise_descriptor_limit
+from osprotocol._foundation.platform import check_sqlite, raise_descriptor_limit, system
 from osprotocol._foundation.urls import address_in_environment, is_postgres, is_server, path_of, without_line_end
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
@@ -32,10 +33,12 @@ class Session:
     Attributes:
         url: from ``--db`` or ``--url``; None leaves it to `connect` (``OSP_URL``, else the nearest ``.osp/runs.db``).
         json: whether to print the wire form.
+        env_file: from ``--env-file``. Its variables are already in the environment.
     """
 
     url: str | None = field(default=None, repr=False)
     json: bool = False
+    env_file: str | None = None
 
     @property
     def address(self) -> str | None:
@@ -51,6 +54,18 @@ class Session:
     def location(self) -> str:
         """The absolute path of the file, or the URL without its password."""
         return clean(self.database() or self.shown)
+
+    @property
+    def command_prefix(self) -> str:
+        """The beginning of a command that reaches the same database, for hints: ``osp``, with the options it needs."""
+        words = ["osp"]
+        can_reread_env_file = self.env_file is not None and _is_ordinary_file(self.env_file)
+        if self.env_file is not None and can_reread_env_file:
+            words += ["--env-file", system.quote(self.env_file)]
+        may_lose_address = self.env_file is not None and not can_reread_env_file
+        if self.url or (may_lose_address and self.address):
+            words += ["--db", system.quote(self.shown)]
+        return " ".join(words)
 
     @property
     def is_remote(self) -> bool:
@@ -98,6 +113,7 @@ class Session:
         if worker and process_exit.is_ours:
             raise_descriptor_limit()
         async with connect_hooked(self.url, worker=worker, **settings) as client:
+            engine_of(client).notices.command = self.command_prefix
             yield client
 
     @asynccontextmanager
@@ -136,6 +152,11 @@ class Session:
                 write(to_json(item))
         else:
             write_table(titles, [row(item) for item in items], nothing)
+
+
+def _is_ordinary_file(path: str) -> bool:
+    """Return whether another process can read the same file there, unlike a pipe or a descriptor of this one."""
+    return os.path.isfile(path) and not path.startswith(("/dev/fd/", "/dev/stdin", "/proc/self/"))
 
 
 def embedded_engine_of(client: Client) -> EmbeddedEngine:
