@@ -9,19 +9,24 @@ from typer.main import get_command
 from osprotocol.cli import app
 from osprotocol.cli.environment import variables_of
 from osprotocol.cli.exits import ExitCode
+from osprotocol.cli.overview import COMMANDS_BY_HEADING
 
 _BAR = "\\|"
-_SHARED = ("--db", "--json", "--help")
+_SHARED = ("--db", "--env-file", "--json", "--help")
 
 
 def reference() -> str:
     """Exit codes and all commands as Markdown."""
     lines = ["## Exit codes", "", "| Code | Meaning |", "|---|---|"]
     lines += [f"| {code.value} | {code.meaning} |" for code in ExitCode]
-    lines += ["", "## Commands", "", "Every command also takes `--db PATH`, `--json` and `--help`.", ""]
+    lines += ["", "## Commands", "", "| Group | Commands |", "|---|---|"]
+    for heading, names in COMMANDS_BY_HEADING.items():
+        lines.append(f"| {heading} | {', '.join(f'`{name}`' for name in names)} |")
+    lines += ["", "Every command also takes `--db PATH`, `--env-file FILE`, `--json` and `--help`.", ""]
     root: Any = get_command(app.app)
-    for name in root.list_commands(None):
-        lines += _command(root.commands[name])
+    for names in COMMANDS_BY_HEADING.values():
+        for name in names:
+            lines += _command(root.commands[name])
     return "\n".join(lines)
 
 

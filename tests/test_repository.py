@@ -58,6 +58,7 @@ DOORS = {
     "billiard": ("celery/",),
     "celery": ("celery/",),
     "kombu": ("celery/",),
+    "dotenv": ("_foundation/env_file.py",),
     "gevent": ("_blocking/call.py",),
     "typer": ("cli/",),
     "click": ("cli/",),
@@ -71,7 +72,11 @@ DOORS = {
     "joserfc": ("server/sso/",),
     "slack_sdk": ("server/channels/slack/",),
     "cryptography": ("server/outbound/push.py",),
-    "sqlalchemy": ("_runtime/receipts/with_sqlalchemy.py", "_postgres/caller_transaction.py"),
+    "sqlalchemy": (
+        "_runtime/receipts/with_sqlalchemy.py",
+        "_postgres/caller_transaction.py",
+        "testing/_with_sqlalchemy.py",
+    ),
     "django": (
         "django/",
         "celery/",

@@ -6,7 +6,7 @@ import logging
 import os
 import re
 import sys
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from importlib import import_module
 from io import TextIOWrapper
 from pathlib import Path
@@ -19,27 +19,16 @@ from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project, registry
 from osprotocol.cli._collector import collector_paused
+from osprotocol.cli.env_option import env_files_in, may_name_env_file, variables_from
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
+from osprotocol.cli.overview import COMMANDS_BY_HEADING
 from osprotocol.errors import OSProtocolError
 
 _HIDDEN = "[a URL with a password]"
-_MODULES_BY_COMMAND = {
-    "run": ("run",), "list": ("runs",), "failures": ("failures",), "show": ("runs",), "logs": ("runs",),
-    "events": ("runs",), "watch": ("watch",),
-    "inbox": ("requests",), "download": ("download",), "approve": ("requests",), "reject": ("requests",),
-    "respond": ("requests",), "delegate": ("requests",), "reassign": ("reassign",), "away": ("accounts",),
-    "reach": ("reach",), "send": ("messages",),
-    "pause": ("control",), "resume": ("control",), "cancel": ("control",), "retry": ("control",),
-    "fork": ("control",),
-    "serve": ("serve",), "mcp": ("mcp",), "worker": ("workers",), "workers": ("workers",), "evict": ("workers",),
-    "workflows": ("workers",), "queues": ("queues",), "check": ("check",),
-    "delete": ("control",), "backup": ("maintenance",), "move": ("maintenance",), "prune": ("maintenance",),
-    "migrate": ("maintenance",), "doctor": ("maintenance",),
-    "user": ("accounts",), "token": ("accounts",), "audit": ("accounts", "audit_export"), "receiver": ("receivers",),
-    "schedule": ("schedules",), "webhook": ("webhooks",), "queue": ("pauses",), "workflow": ("pauses",),
-}  # fmt: skip
-"""In the order of the help. Importing a module registers its commands, and takes time."""
+_MODULES_BY_COMMAND = {name: modules for group in COMMANDS_BY_HEADING.values() for name, modules in group.items()}
+"""Importing a module registers its commands, and takes time."""
+_SHARED_WITH_VALUE = ("--db", "--url", "--env-file")
 
 
 def load(name: str | None = None) -> Typer:
@@ -64,11 +53,19 @@ def command_in(arguments: list[str]) -> str | None:
     """The first argument after the options that every command has."""
     words = iter(arguments)
     for word in words:
-        if word in ("--db", "--url"):
+        if word in _SHARED_WITH_VALUE:
             next(words, None)
-        elif word != "--json" and not word.startswith(("--db=", "--url=")):
+        elif word != "--json" and word.partition("=")[0] not in _SHARED_WITH_VALUE:
             return word
     return None
+
+
+def env_files_of(arguments: list[str]) -> list[str]:
+    """Return the files that a command line names with ``--env-file``."""
+    if not may_name_env_file(arguments):
+        return []
+    with collector_paused():
+        return env_files_in(load(command_in(arguments)), arguments)
 
 
 def invoke(arguments: list[str]) -> int:
@@ -83,17 +80,30 @@ def invoke(arguments: list[str]) -> int:
             shown = _HIDDEN if may_have_password(argument) else clean(argument)
             _tell("usage", f"argument {shown!r} is not valid UTF-8", as_json)
             return ExitCode.USAGE
+    with ExitStack() as environment:  # the variables also apply to how an error is reported
+        return _execute_and_report(arguments, environment, as_json)
+
+
+def _execute(arguments: list[str]) -> int:
+    """Set Django up, load the command and execute it. Return its exit code."""
+    name = command_in(arguments)
+    if process_exit.is_ours:
+        django_project.set_up(name)
+    django_project.import_deferred(name)
+    # Another program's process may run further commands, and keep what Typer has built.
+    with collector_paused():
+        application = load(name if process_exit.is_ours else None)
+    code = application(args=arguments, prog_name="osp", standalone_mode=False)
+    if sys.stdout is not None:
+        sys.stdout.flush()
+    return int(code or 0)
+
+
+def _execute_and_report(arguments: list[str], environment: ExitStack, as_json: bool) -> int:
+    """Execute a command line with its environment files, and turn an error into one line and an exit code."""
     try:
-        if process_exit.is_ours:
-            django_project.set_up(command_in(arguments))
-        django_project.import_deferred(command_in(arguments))
-        # Another program's process may run further commands, and keep what Typer has built.
-        with collector_paused():
-            application = load(command_in(arguments) if process_exit.is_ours else None)
-        code = application(args=arguments, prog_name="osp", standalone_mode=False)
-        if sys.stdout is not None:
-            sys.stdout.flush()
-        return int(code or 0)
+        environment.enter_context(variables_from(env_files_of(arguments)))
+        return _execute(arguments)
     except TyperException as error:
         if type(error).__name__ == "NoArgsIsHelpError":
             say(error.format_message())

@@ -16,7 +16,7 @@ from osprotocol.errors import OSProtocolError
 
 _SERVICE_LINK = re.compile(r"(tcp|udp|sctp)://.*")
 """Kubernetes and Docker's links set OSP_PORT to such a value in every container if a service is called "osp"."""
-_WITHOUT_VARIABLE = ("--db", "--help")
+_WITHOUT_VARIABLE = ("--db", "--env-file", "--help")
 """`connect` reads OSP_URL for the first."""
 
 

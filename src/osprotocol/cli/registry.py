@@ -1,4 +1,4 @@
-"""Registers functions as commands. Every command accepts `--db` and `--json`, before or after its name."""
+"""Registers functions as commands. Each accepts `--db`, `--env-file` and `--json`, before or after its name."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from typer.core import TyperCommand, TyperOption
 
 from osprotocol._foundation.exit import CLEANUP_S, flush_output, process_exit
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
+from osprotocol.cli.overview import Overview
 from osprotocol.cli.session import Session
 from osprotocol.connect import shown_url
 
@@ -28,7 +29,18 @@ Db = Annotated[
         help="Database file or URL, or server URL. Default: OSP_URL, else the nearest .osp/runs.db.",
     ),
 ]
+EnvFiles = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--env-file", metavar="FILE", help="Read variables from a file such as .env. The environment takes precedence."
+    ),
+]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON: one object, or one object per line.")]
+_SHARED_PARAMETERS = (
+    inspect.Parameter("db", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Db),
+    inspect.Parameter("env_file", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=EnvFiles),
+    inspect.Parameter("json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=Json),
+)
 OfWorkflow = Annotated[str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")]
 WithLabel = Annotated[
     list[str] | None, typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable.")
@@ -70,6 +82,7 @@ def _filter_from_options(
 
 app = typer.Typer(
     name="osp",
+    cls=Overview,
     help="Start, watch and control durable workflow runs.",
     no_args_is_help=True,
     rich_markup_mode=None,
@@ -91,6 +104,7 @@ def _print_version(wanted: bool) -> None:
 def settings(
     context: typer.Context,
     db: Db = None,
+    env_file: EnvFiles = None,
     json: Json = False,
     version: Annotated[
         bool, typer.Option("--version", help="Print the version and exit.", is_eager=True, callback=_print_version)
@@ -99,10 +113,15 @@ def settings(
     """Start, watch and control durable workflow runs."""
     from osprotocol._foundation.root_handler import watch_logging
 
-    context.obj = Session(_single_address(db), json)
+    context.obj = Session(_single_address(db), json, tuple(env_file or ()))
     undo = watch_logging()  # before any command imports the application
     if not process_exit.is_ours:
         context.call_on_close(undo.close)
+
+
+def _session_of(root: Session, db: list[str] | None, env_files: list[str] | None, json: bool) -> Session:
+    """Return the session of a command, from the options before its name and those after it."""
+    return Session(_single_address(db) or root.url, json or root.json, (*root.env_files, *(env_files or ())))
 
 
 def _single_address(addresses: list[str] | None) -> str | None:
@@ -175,14 +194,12 @@ def command(
         parameters = [inspect.Parameter("context", inspect.Parameter.KEYWORD_ONLY, annotation=typer.Context)]
         for parameter in declared:
             parameters += filter_options.values() if parameter.name == filter_name else [parameter]
-        parameters.append(inspect.Parameter("db", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Db))
-        parameters.append(inspect.Parameter("json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=Json))
+        parameters += _SHARED_PARAMETERS
         signature = inspect.Signature([one.replace(kind=inspect.Parameter.KEYWORD_ONLY) for one in parameters])
 
         @functools.wraps(function)
-        def invoke(context: typer.Context, db: list[str] | None, json: bool, **values: Any) -> Any:
-            root_session: Session = context.obj
-            session = Session(_single_address(db) or root_session.url, json or root_session.json)
+        def invoke(context: typer.Context, **values: Any) -> Any:
+            session = _session_of(context.obj, values.pop("db"), values.pop("env_file"), values.pop("json"))
             if filter_name is not None:
                 values[filter_name] = _filter_from_options(**{name: values.pop(name) for name in filter_options})
             try:

@@ -16,6 +16,7 @@ import typer
 
 from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.platform import STOP_SIGNALS, system
+from osprotocol.cli.env_option import ALREADY_APPLIED
 from osprotocol.cli.output import say
 from osprotocol.cli.target import target_files
 
@@ -93,7 +94,8 @@ class _Child:
         self._is_reported = False
 
     def start(self) -> None:
-        command, environment = [sys.executable, *sys.orig_argv[1:]], {**os.environ, _SUPERVISED: "1"}
+        command = [sys.executable, *sys.orig_argv[1:]]
+        environment = {**os.environ, _SUPERVISED: "1", ALREADY_APPLIED: "1"}
         self._is_reported = False
         self.process, self._ask_to_stop = system.start_supervised(command, environment)
 

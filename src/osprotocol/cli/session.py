@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._client.engine_access import engine_of
+from osprotocol._foundation.env_file import unread_url_advice
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.platform import check_sqlite, raise_descriptor_limit, system
 from osprotocol._foundation.urls import address_in_environment, is_postgres, is_server, path_of, without_line_end
@@ -33,12 +34,12 @@ class Session:
     Attributes:
         url: from ``--db`` or ``--url``; None leaves it to `connect` (``OSP_URL``, else the nearest ``.osp/runs.db``).
         json: whether to print the wire form.
-        env_file: from ``--env-file``. Its variables are already in the environment.
+        env_files: from ``--env-file``. Their variables are already in the environment.
     """
 
     url: str | None = field(default=None, repr=False)
     json: bool = False
-    env_file: str | None = None
+    env_files: tuple[str, ...] = ()
 
     @property
     def address(self) -> str | None:
@@ -59,10 +60,10 @@ class Session:
     def command_prefix(self) -> str:
         """The beginning of a command that reaches the same database, for hints: ``osp``, with the options it needs."""
         words = ["osp"]
-        can_reread_env_file = self.env_file is not None and _is_ordinary_file(self.env_file)
-        if self.env_file is not None and can_reread_env_file:
-            words += ["--env-file", system.quote(self.env_file)]
-        may_lose_address = self.env_file is not None and not can_reread_env_file
+        readable_again = [path for path in self.env_files if _is_ordinary_file(path)]
+        for path in readable_again:
+            words += ["--env-file", system.quote(path)]
+        may_lose_address = len(readable_again) < len(self.env_files)
         if self.url or (may_lose_address and self.address):
             words += ["--db", system.quote(self.shown)]
         return " ".join(words)
@@ -94,6 +95,12 @@ class Session:
         check_sqlite()
         return Path(path_of(address)).absolute()
 
+    def no_database(self, path: Path, advice: str) -> CommandError:
+        """Return the error for a database file that does not exist. A ``.env`` that names another replaces `advice`."""
+        if not self.url:
+            advice = unread_url_advice(Path.cwd(), path) or advice
+        return CommandError(f"no database at {path}; {advice}", "no-database", ExitCode.NOT_FOUND)
+
     @asynccontextmanager
     async def connect(self, *, worker: bool = False, create: bool = False, **settings: Any) -> AsyncIterator[Client]:
         """A client for one command.
@@ -105,11 +112,7 @@ class Session:
         """
         path = None if create else self.database()
         if path is not None and not path.exists():
-            raise CommandError(
-                f"no database at {path}; 'osp run' creates one, or choose another one with --db",
-                "no-database",
-                ExitCode.NOT_FOUND,
-            )
+            raise self.no_database(path, "'osp run' creates one, or choose another one with --db")
         if worker and process_exit.is_ours:
             raise_descriptor_limit()
         async with connect_hooked(self.url, worker=worker, **settings) as client:

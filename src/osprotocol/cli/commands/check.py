@@ -80,7 +80,7 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
     elif path.exists():
         yield path
     else:
-        raise CommandError(f"no database at {path}; choose another one with --db", "no-database", ExitCode.NOT_FOUND)
+        raise session.no_database(path, "choose another one with --db")
 
 
 def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None:

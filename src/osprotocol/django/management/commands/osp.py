@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import argparse
+import os
+import signal
+import subprocess
 import sys
 from contextlib import redirect_stderr, redirect_stdout
-from typing import Any
+from typing import Any, NoReturn
 
 from django.core import checks
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connections
 
+from osprotocol._foundation.env_file import read_env_files
+from osprotocol._foundation.exit import flush_output
+from osprotocol._foundation.platform import is_windows
 from osprotocol.cli import own_process
-from osprotocol.cli.app import command_in, invoke
+from osprotocol.cli.app import command_in, env_files_of, invoke
+from osprotocol.cli.env_option import ALREADY_APPLIED
 from osprotocol.cli.exits import ExitCode
-from osprotocol.django.settings import CHECK_TAG
+from osprotocol.cli.output import clean, say
+from osprotocol.django.settings import CHECK_TAG, _replaced
+from osprotocol.errors import InvalidOptionError
 
 _WORKERS = ("worker", "serve")
 
@@ -32,6 +41,9 @@ class Command(BaseCommand):
         parser.add_argument("--pythonpath")
         parser.add_argument("--skip-checks", action="store_true")
         options, arguments = parser.parse_known_args(argv[2:])
+        is_command_line_of_process = argv[1:] == sys.argv[1:]  # else a program has called us, and cannot be repeated
+        if is_command_line_of_process and ALREADY_APPLIED not in os.environ and (paths := env_files_of(arguments)):
+            self._restart_with(paths)
         # Other commands must be quick, and work while the project has a problem.
         checks_all = command_in(arguments) in _WORKERS and not options.skip_checks
         try:
@@ -41,6 +53,26 @@ class Command(BaseCommand):
             raise SystemExit(ExitCode.USAGE) from None
         connections.close_all()  # checks and imports may have connected
         own_process(arguments)
+
+    def _restart_with(self, env_files: list[str]) -> NoReturn:
+        """Repeat the command line with the variables of some files, since Django has read its settings without them."""
+        for name, original in _replaced.items():  # what the settings have put there is not the real environment
+            os.environ.pop(name, None)
+            if original is not None:
+                os.environ[name] = original
+        try:
+            environment = {**os.environ, **read_env_files(env_files), ALREADY_APPLIED: "1"}
+        except InvalidOptionError as error:
+            say(f"osp: {clean(error)}")
+            raise SystemExit(ExitCode.USAGE) from None
+        connections.close_all()
+        flush_output()
+        command = [sys.executable, *sys.orig_argv[1:]]
+        if not is_windows():
+            os.execve(sys.executable, command, environment)
+        # There, `execve` would return to the shell at once. Ctrl-C reaches the child too, which decides when to stop.
+        signal.signal(signal.SIGINT, lambda *_: None)
+        raise SystemExit(subprocess.call(command, env=environment))
 
     def print_help(self, prog_name: str, subcommand: str) -> None:
         """Print the help of `osp`."""
