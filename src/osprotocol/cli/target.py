@@ -17,6 +17,7 @@ from typing import Any
 
 from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project
+from osprotocol.cli.entry_modules import import_and_record, imported_workflows
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.errors import OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
@@ -40,10 +41,10 @@ def load_workflow(target: str) -> Workflow[..., Any]:
             found = known_workflows().get(name)
         if found is None:
             raise CommandError(
-                f"{place} has no workflow {name!r}; it has {_names(_own(module))}", _CODE, ExitCode.NOT_FOUND
+                f"{place} has no workflow {name!r}; it has {_names(_workflows_of(module))}", _CODE, ExitCode.NOT_FOUND
             )
         return found
-    own = _own(module)
+    own = _workflows_of(module)
     if len(own) != 1:
         raise CommandError(f"{place} has {_names(own)}; choose one with {place}:WORKFLOW", _CODE)
     return own[0]
@@ -58,11 +59,10 @@ def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     found: dict[str, Workflow[..., Any]] = {}
     for target in targets:
         place, name = _split(target)
-        own = [load_workflow(target)] if name is not None or _is_name(target) else _own(_load(place))
+        own = [load_workflow(target)] if name is not None or _is_name(target) else _workflows_of(_load(place))
         if not own:
-            raise CommandError(
-                f"{place} has no workflow; decorate one with @workflow or @task", _CODE, ExitCode.NOT_FOUND
-            )
+            advice = "decorate one with @workflow or @task, or import a module that has one"
+            raise CommandError(f"{place} has no workflow; {advice}", _CODE, ExitCode.NOT_FOUND)
         found.update((one.name, one) for one in own)
     return [found[name] for name in sorted(found)]
 
@@ -118,6 +118,11 @@ def _split(target: str) -> tuple[str, str | None]:
     return place, name or None
 
 
+def _workflows_of(module: ModuleType) -> list[Workflow[..., Any]]:
+    """Return the workflows that a target without a name stands for: those in its module, else in its imports."""
+    return _own(module) or imported_workflows(module)
+
+
 def _own(module: ModuleType) -> list[Workflow[..., Any]]:
     """The workflows in a module: its own, else those that it imported."""
     if module.__name__ == django_project.APP:
@@ -135,7 +140,7 @@ def _names(workflows: Sequence[Workflow[..., Any]]) -> str:
 
 def _load(place: str) -> ModuleType:
     with importing(place):
-        return _import_file(Path(place)) if place.endswith(".py") else _import_module(place)
+        return import_and_record(lambda: _import_file(Path(place)) if place.endswith(".py") else _import_module(place))
 
 
 @contextmanager
