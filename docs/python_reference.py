@@ -6,6 +6,7 @@ import inspect
 import re
 from collections.abc import Callable, Iterator
 from enum import Enum
+from functools import cached_property
 from types import ModuleType
 from typing import Any, get_overloads
 
@@ -151,7 +152,7 @@ def members_of(found: type) -> dict[str, Any]:
     """The properties and methods of a class that are meant for users, in the order of the file."""
     members = {}
     for name, member in () if issubclass(found, Options) else vars(found).items():
-        function = member.fget if isinstance(member, property) else member
+        function = _function_of(member)
         is_ours = inspect.isfunction(function) and re.match(r"osprotocol\.(?!_compat)", function.__module__)
         if is_ours and not name.startswith("_") and f"{found.__name__}.{name}" not in _FOR_THE_ENGINE:
             members[name] = member
@@ -160,10 +161,16 @@ def members_of(found: type) -> dict[str, Any]:
 
 def _members(found: type, shown: str) -> Iterator[tuple[str, str]]:
     for name, member in members_of(found).items():
-        before = (
-            "await " if inspect.iscoroutinefunction(member.fget if isinstance(member, property) else member) else ""
-        )
-        yield f"{before}{shown}.{name}{'' if isinstance(member, property) else _call(member)}", _summary(member)
+        function = _function_of(member)
+        before = "await " if inspect.iscoroutinefunction(function) else ""
+        yield f"{before}{shown}.{name}{_call(member) if function is member else ''}", _summary(member)
+
+
+def _function_of(member: Any) -> Any:
+    """Return the function behind a property, and any other member itself."""
+    if isinstance(member, cached_property):
+        return member.func
+    return member.fget if isinstance(member, property) else member
 
 
 def _call(function: Callable[..., Any]) -> str:

@@ -6,6 +6,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._definition import transactions
@@ -99,6 +100,11 @@ class Context(ABC):
     @abstractmethod
     def attempt(self) -> int:
         """The number of the current attempt, from 1."""
+
+    @cached_property  # unlike a property, it lets a user's stand-in assign its own `labels`
+    def labels(self) -> dict[str, str]:
+        """A copy of the run's labels. They never change, and are the same in a retry, a fork and every chapter."""
+        return {}
 
     @property
     def scheduled_at(self) -> datetime | None:

@@ -18,6 +18,7 @@ from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.schedules import tick_of
@@ -35,7 +36,7 @@ from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.conversation import publish, wait_for_call
 from osprotocol._runtime.operations.doubts import warn_of_new_id
-from osprotocol._runtime.operations.fan_out import FanOut, FinishingMap, check_finished, check_size
+from osprotocol._runtime.operations.fan_out import FanOut, FinishingMap, Map, check_finished, check_size
 from osprotocol._runtime.operations.frozen_now import FrozenNowCheck
 from osprotocol._runtime.operations.inputs import ask_input, ask_message
 from osprotocol._runtime.operations.lookups import fetched
@@ -93,6 +94,10 @@ class EmbeddedContext(Context):
     @property
     def attempt(self) -> int:
         return self._attempt.claim.state.attempt
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return RunLabels.parse(self._labels).user
 
     @property
     def scheduled_at(self) -> datetime | None:
@@ -218,8 +223,8 @@ class EmbeddedContext(Context):
         progress = attempt.residence.track_progress()
         progress.begin(len(values))
         try:
-            kind = FinishingMap if finish else FanOut
-            group = kind(attempt, branch, len(values), stops=not (return_exceptions or finish))
+            kind = FinishingMap if finish else Map
+            group = kind(attempt, branch, order, stops=not (return_exceptions or finish))
             outcomes = await group.run(make, max_concurrency, progress)
         except InvalidValueError as error:
             if advice:
