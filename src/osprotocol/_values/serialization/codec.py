@@ -36,6 +36,7 @@ from osprotocol._values.serialization.compiled_type import CompiledType, compile
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
 from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
 from osprotocol._values.serialization.provenance import Provenance, census, layout_of
+from osprotocol._values.serialization.pydantic_v1 import is_v1_model, v1_problem
 from osprotocol._values.serialization.restoration import FROM_TEXT, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.serialization.substitution import (
@@ -171,13 +172,19 @@ class Codec(Generic[T]):
             WorkflowDefinitionError: its values cannot be stored.
         """
         if self._compiled is None:
-            try:
-                self._compiled = compiled_type(self.annotation)
-            except UnsupportedTypeError as error:
-                raise self._unsupported(str(error)) from None
+            compiled = self._compile()
+            if compiled.v1_class is not None:
+                raise WorkflowDefinitionError(self.what, v1_problem(compiled.v1_class))
+            self._compiled = compiled
             self.has_classes, self.has_optional_keys = self._compiled.has_classes, self._compiled.has_optional_keys
             self._runs_user_code = self._compiled.has_serializers or not self._compiled.is_simple_if_plain
         return self._compiled
+
+    def _compile(self) -> CompiledType:
+        try:
+            return compiled_type(self.annotation)
+        except UnsupportedTypeError as error:
+            raise self._unsupported(str(error)) from None
 
     def check(self) -> None:
         """Find out before there is a value whether it could be stored.
@@ -200,7 +207,12 @@ class Codec(Generic[T]):
 
     def shared_schema(self, *, with_names: bool) -> dict[str, Any]:
         """As `schema`, for whoever does not change it."""
-        return {} if self.annotation is Any else self.prepare().json_schema(with_names=with_names)
+        if self.annotation is Any:
+            return {}
+        compiled = self._compiled or self._compile()
+        if compiled.v1_class is None:  # else only its use fails: a server describes all its workflows, used or not
+            self.prepare()
+        return compiled.json_schema(with_names=with_names)
 
     def validate(self, value: Any) -> T:
         """The value as the type, from Python data.
@@ -519,15 +531,24 @@ class Codec(Generic[T]):
         elif isinstance(value, float):
             problem = None if math.isfinite(value) else f"{value} {NOT_A_NUMBER}"
         elif cls in _UNDECLARED:
-            for key, part in parts_of(value):
-                if isinstance(value, dict) and (not isinstance(key, str | int) or isinstance(key, bool)):
-                    raise InvalidValueError(self.what, ((path, f"key {key!r} is not text or an integer"),))
-                self._check_undeclared(part, path_to(path, key), depth + 1)
+            self._check_undeclared_parts(value, path, depth)
         elif cls is not bytes and not isinstance(value, str | int | date | time):
-            problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
-            problem += f", {OR_CODEC}" if self._is_step_result else ""
+            problem = self._problem_of_undeclared(cls)
         if problem is not None:
             raise InvalidValueError(self.what, ((path, problem),))
+
+    def _check_undeclared_parts(self, container: Any, path: str, depth: int) -> None:
+        for key, part in parts_of(container):
+            if isinstance(container, dict) and (not isinstance(key, str | int) or isinstance(key, bool)):
+                raise InvalidValueError(self.what, ((path, f"key {key!r} is not text or an integer"),))
+            self._check_undeclared(part, path_to(path, key), depth + 1)
+
+    def _problem_of_undeclared(self, cls: type) -> str:
+        """Return why a value of that class cannot be stored without a declared type, and what to do."""
+        if is_v1_model(cls):  # declaring it would not help
+            return v1_problem(cls)
+        problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
+        return f"{problem}, {OR_CODEC}" if self._is_step_result else problem
 
 
 class OwnCodec(Codec[T]):

@@ -54,6 +54,7 @@ from osprotocol._values.serialization.core_schemas import (
 from osprotocol._values.serialization.json_schema import json_schema
 from osprotocol._values.serialization.members import TAG, Members, with_tags
 from osprotocol._values.serialization.provenance import ORDER, Provenance, layout_of
+from osprotocol._values.serialization.pydantic_v1 import is_v1_model, reject_v1_value, v1_class_of, v1_problem
 from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
@@ -113,6 +114,7 @@ class CompiledType:
         excluded: the fields that may be left out of JSON, as (class, name); the class of a TypedDict is `dict`.
         needs_exact: why `usual` may not read what was written: ``names`` that are aliases of other fields, or ``init``.
         obstacle: why no value can be stored, although the type can validate one; else None.
+        v1_class: a class of `pydantic.v1` that every value would have, so that none is valid; else None.
         is_simple: whether a value that comes back equal is the same in every way.
         is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
         has_classes: whether it has a model or a dataclass.
@@ -134,6 +136,7 @@ class CompiledType:
         self.has_sets = self.may_list_sets = self.has_optional_keys = False
         self.is_simple = self.is_simple_if_plain = True
         self.obstacle: str | None = None
+        self.v1_class: type | None = None
         self._classes: set[type] = set()
         self.schema, adapter = schema_of(annotation)
         self.json_schema = cache(partial(json_schema, self.schema))
@@ -234,6 +237,8 @@ class CompiledType:
                 self.obstacle = "a function or class has no JSON form"
         elif kind == "is-instance":
             self._check_class(node, position)
+        elif position.is_always and (v1_class := v1_class_of(node)):
+            self.v1_class = v1_class
         else:
             inside = position.inside(node)
             for inner in nodes_in([node.get(key) for key in _CHECKED]):
@@ -271,7 +276,9 @@ class CompiledType:
         keys = [key for key in INNER if key in part] if is_node(part) else part
         inner = {key: new for key in keys if (new := self._adapted(part[key], purpose, owner)) is not part[key]}
         node = {**part, **inner} if inner else part
-        return self._node(node, purpose, owner or {}) if is_node(part) else node
+        if not is_node(part):
+            return node
+        return self._node(_rejecting_v1(node), purpose, owner or {})
 
     def _node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
         kind = node.get("type")
@@ -376,6 +383,13 @@ def compiled_type(annotation: Any) -> CompiledType:
 @lru_cache(maxsize=1_024, typed=True)
 def _cached(annotation: Any, text: str) -> CompiledType:
     return CompiledType(annotation)
+
+
+def _rejecting_v1(node: Node) -> Node:
+    """Return a node; for a class of `pydantic.v1`, one that rejects each value and says what to do."""
+    if (cls := v1_class_of(node)) is None:
+        return node
+    return {**node, "steps": [core_schema.no_info_plain_validator_function(partial(reject_v1_value, cls))]}
 
 
 def _writer_of(node: Node) -> Any:
@@ -526,6 +540,8 @@ def to_data(value: Any, unknown: list[type] | None = None) -> Any:
         return fields_of(value)
     if cls is deque:
         return list(value)
+    if is_v1_model(cls):
+        raise ValueError(v1_problem(cls))
     if unknown is not None:
         unknown.append(cls)
     raise ValueError(f"a {cls.__name__} value has no JSON form")
