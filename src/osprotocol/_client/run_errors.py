@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from osprotocol._text.excerpts import items_in
 from osprotocol.errors import RecordedTraceback, RunCancelledError, RunFailedError, RunTimedOutError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
+
+_NOTED_ITEMS = 3
 
 
 def error_of(run: RunSnapshot) -> Exception:
@@ -15,10 +18,15 @@ def error_of(run: RunSnapshot) -> Exception:
 
 
 def failed_error(run_id: str, attempts: int, error: ErrorInfo) -> RunFailedError:
-    """Return the error of a failed run, with the recorded traceback as its cause."""
+    """Return the error of a failed run, with the recorded traceback as its cause and its failed items as notes."""
     if error.code == RunTimedOutError.code:
         failure: RunFailedError = RunTimedOutError(run_id, error.details.get("timeoutMs", 0), attempts)
     else:
         failure = RunFailedError(run_id, error.type, error.message, attempts)
     failure.__cause__ = RecordedTraceback(error.traceback) if error.traceback else None
+    items = items_in(error.details)
+    for item in items[:_NOTED_ITEMS]:
+        failure.add_note(item)
+    if len(items) > _NOTED_ITEMS:
+        failure.add_note(f"more items failed; see 'osp show {run_id}'")
     return failure

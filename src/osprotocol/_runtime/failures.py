@@ -7,7 +7,7 @@ import concurrent.futures
 import os
 import re
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from types import FrameType
 from typing import Any
 
@@ -19,8 +19,12 @@ _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _DRIVERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for module in (asyncio, concurrent.futures))
 _RUNNING_MODULES = ("osprotocol.", "asyncio.", "concurrent.futures.")
 _MEMBERS = 5
+_NAMED_ITEMS = 5
+"""The most failed items that one error names."""
 REMOTE_TRACEBACK = "__osp_traceback__"
 """The attribute in which an exception from a step process has its traceback."""
+_FAILED_ITEMS = "__osp_items__"
+"""The attribute in which an exception has those of its notes that name failed items."""
 _RECORDED = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
 # What was recorded is a traceback already: its own heading would only stand in the way, also inside of a group.
 _HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
@@ -68,6 +72,42 @@ def error_info(error: BaseException) -> dict[str, Any]:
     info = {"type": type(error).__name__, "message": text_of(error)}
     code = getattr(type(error), "code", None)
     return {**info, "code": code} if isinstance(code, str) else info
+
+
+def note_items(error: BaseException, items: Sequence[str]) -> None:
+    """Add notes that name the failed items of an exception. They replace those of an earlier use of that object."""
+    attributes = remove_item_notes(vars(error))  # `add_note` fails on a frozen dataclass
+    if items:
+        attributes["__notes__"] = [*attributes.get("__notes__", ()), *items]
+        attributes[_FAILED_ITEMS] = tuple(items)
+
+
+def remove_item_notes(attributes: dict[str, Any]) -> dict[str, Any]:
+    """Remove what `note_items` has added from the attributes of an object, and return them."""
+    if _FAILED_ITEMS in attributes:
+        items = attributes.pop(_FAILED_ITEMS)
+        if own_notes := [note for note in attributes.pop("__notes__", ()) if note not in items]:
+            attributes["__notes__"] = own_notes
+    return attributes
+
+
+def failed_items_of(error: BaseException) -> list[str]:
+    """Return the texts of the failed items that led to an error: its own, else those of its members or its cause."""
+    items: list[str] = []
+    pending, seen = [error], set[int]()
+    while pending:
+        current = pending.pop()
+        if id(current) in seen:  # a member that was raised again leads back to its group
+            continue
+        seen.add(id(current))
+        earlier = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
+        if own := vars(current).get(_FAILED_ITEMS):
+            items += own
+        elif isinstance(current, BaseExceptionGroup):
+            pending += reversed(current.exceptions)
+        elif earlier is not None:
+            pending.append(earlier)
+    return list(dict.fromkeys(items))[:_NAMED_ITEMS]
 
 
 def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:

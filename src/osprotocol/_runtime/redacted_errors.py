@@ -13,7 +13,7 @@ from types import FunctionType, TracebackType
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users_frame, text_of
+from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, is_users_frame, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.tagged.data import STAND_IN
@@ -57,7 +57,7 @@ def cause_of(error: BaseException) -> Cause:
     recorded = error.__cause__ if "__osp_position__" in vars(error) else None
     copy = redacted_copy(recorded if isinstance(recorded, RecordedTraceback) and recorded in failed_steps else error)
     places = [(frame.file, frame.line) for one in chain_of(copy) for frame in _frames_in(one.__traceback__)[-1:]]
-    return Cause(step, error_type, tuple(places), copy)
+    return Cause(step, error_type, tuple(places), copy, tuple(failed_items_of(error)))
 
 
 def chain_of(error: BaseException) -> Iterator[BaseException]:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.invisible import escape_invisible
 from osprotocol._foundation.platform import system
+from osprotocol._text.excerpts import items_in, with_items
 from osprotocol._values.redaction import redact_text
 from osprotocol.errors._wording import without_run_suffix
 
@@ -40,12 +41,14 @@ class Cause(NamedTuple):
         error_type: the class of what that step raised, else of what the workflow raised.
         places: the files and lines at which the exception and its causes were raised.
         error: a redacted copy of the exception.
+        items: the texts that name the failed items of a fan-out.
     """
 
     step: str | None
     error_type: str
     places: tuple[tuple[str, int], ...] = ()
     error: BaseException | None = None
+    items: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -114,7 +117,7 @@ class Alerts:
 
     def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
         level = logging.INFO if run_id in self._awaited else logging.ERROR
-        why = _one_line(without_run_suffix(f"{error_type}: {message}", run_id))
+        why = with_items(_one_line(without_run_suffix(f"{error_type}: {message}", run_id)), cause.items)
         kind = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
         is_new = kind not in self._stack_logged_at or monotonic_s() - self._stack_logged_at[kind] > _STACK_EVERY_S
         if is_new:
@@ -156,12 +159,13 @@ class Alerts:
         )
 
     def failed_try(
-        self, run_id: str, workflow: str, step: str | None, number: int, error: dict[str, str], next_at: str
+        self, run_id: str, workflow: str, step: str | None, number: int, error: dict[str, Any], next_at: str
     ) -> None:
         """Log each failure of a step or an attempt that will be retried; at INFO if the code asked for that."""
         if not self.is_silent:
             what = f"attempt {number}" if step is None else f"try {number} of step {step!r}"
             why = _one_line(without_run_suffix(f"{error['type']}: {error['message']}", run_id))
+            why = with_items(why, items_in(error.get("details")))
             _alert(
                 logging.INFO if error["type"] == "RetryLater" else logging.WARNING,
                 {"run_id": run_id, "workflow": workflow, "step": step, "error_type": error["type"]},

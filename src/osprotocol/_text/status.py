@@ -18,6 +18,7 @@ from osprotocol._lifecycle.notices import (
 )
 from osprotocol._lifecycle.snapshot import ROLLBACK_PROGRESS
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._text.excerpts import items_in, with_items
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.errors._wording import failed_child_workflows, without_run_suffix
 from osprotocol.protocol.request import Request, Response
@@ -105,7 +106,7 @@ def failed_try(retrying: Retrying) -> str:
     """Return what failed last, and why: ``try 3 of step sync failed: ConnectionError: refused``."""
     number, error = retrying.failures, retrying.error
     what = f"attempt {number}" if retrying.step is None else f"try {number} of step {retrying.step}"
-    return f"{what} failed: {error_line(error.type, error.message)}"
+    return with_items(f"{what} failed: {error_line(error.type, error.message)}", items_in(error.details))
 
 
 def next_try(until: timedelta) -> str:

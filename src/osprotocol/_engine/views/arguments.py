@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
@@ -11,6 +11,7 @@ from pydantic_core import from_json
 
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
+from osprotocol._text.excerpts import EXCERPT_CHARACTERS, VALUE_CHARACTERS, cut, leaves
 from osprotocol._values.annex import ANNEX_CHARACTERS
 from osprotocol._values.json import decode_or, encode
 from osprotocol._values.large import large_value_in
@@ -22,7 +23,6 @@ SECRETS_OF = "secrets of "
 """With a workflow's name, the setting in which workers store `secret_schema` for inputs that have no mark."""
 _READ_CHARACTERS = 2_000
 _START_AND_ANNEX = _READ_CHARACTERS, ANNEX_CHARACTERS
-_EXCERPT_CHARACTERS, _VALUE_CHARACTERS = 120, 48
 _PUNCTUATION = "\"'#,:{}"
 """Ignored around a searched word, so that ``#4711`` and pasted JSON find their run."""
 _LAST_WORD = re.compile(r"[!#-~]*")
@@ -62,7 +62,7 @@ class Arguments:
             value = hide(from_json(text), mark_of(text)) if self.fragment in text.lower() else None
         except (CorruptDatabaseError, ValueError):
             return False
-        pairs = _leaves(self._redacted(reader, workflow, value))
+        pairs = leaves(self._redacted(reader, workflow, value))
         found = "\n".join(f"{path}={one}" for path, one in pairs).replace(MASK, "\n").lower()
         return all(word in found for word in self._words)
 
@@ -75,14 +75,14 @@ class Arguments:
     def _excerpt(self, reader: Reader, key: int, workflow: str) -> str:
         text, annex = (reader.rows_for_display("start_of_input", (key, *_START_AND_ANNEX)) or [(None, None)])[0]
         value = hide(_beginning(text or "null"), mark_of(annex))
-        pairs = list(_leaves(self._redacted(reader, workflow, value)))
+        pairs = list(leaves(self._redacted(reader, workflow, value)))
         for word in self._words:
             pairs.sort(key=lambda pair: word not in pair[1].lower())
         parts = (
-            f"{path.rpartition('.')[2]}={_cut(one, _VALUE_CHARACTERS)}".removeprefix("=")
-            for path, one in islice(pairs, _EXCERPT_CHARACTERS)
+            f"{path.rpartition('.')[2]}={cut(one, VALUE_CHARACTERS)}".removeprefix("=")
+            for path, one in islice(pairs, EXCERPT_CHARACTERS)
         )
-        return _cut(", ".join(parts), _EXCERPT_CHARACTERS)
+        return cut(", ".join(parts), EXCERPT_CHARACTERS)
 
     def _redacted(self, reader: Reader, workflow: str, value: Any) -> Any:
         if workflow not in self._schemas_by_workflow:
@@ -110,20 +110,3 @@ def _beginning(text: str) -> Any:
         return from_json(text, allow_partial="trailing-strings")
     except ValueError:
         return None
-
-
-def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Yield each text, number and truth value, with the names that lead to it. Items have their list's name."""
-    if isinstance(value, dict):
-        for name, one in value.items():
-            yield from _leaves(one, f"{path}.{name}" if path else name)
-    elif isinstance(value, list):
-        for one in value:
-            yield from _leaves(one, path)
-    elif value is not None:
-        yield path, value if isinstance(value, str) else encode(value)
-
-
-def _cut(text: str, most: int) -> str:
-    line = " ".join(text.replace("\x00", "␀").split())
-    return line if len(line) <= most else f"{line[: most - 1]}…"

@@ -16,6 +16,7 @@ from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, P
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.rows import event_in_journal_row
+from osprotocol._text.excerpts import item_details, items_in
 from osprotocol._values.json import decode, decode_or, reads_stored
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, StepRecord
@@ -159,7 +160,11 @@ def _ended(record: StepRecord, event: Event) -> StepRecord:
     if failed:
         info = data if event.type == "step.failed" else (data.get("error") or {"type": "", "message": data["status"]})
         error = ErrorInfo(
-            type=info["type"], message=info["message"], code=info.get("code"), traceback=info.get("traceback")
+            type=info["type"],
+            message=info["message"],
+            code=info.get("code"),
+            details=item_details(items_in(data.get("details"))),
+            traceback=info.get("traceback"),
         )
     attempts = data.get("attempts", record.attempts) if event.type == "step.failed" else record.attempts
     return record.model_copy(

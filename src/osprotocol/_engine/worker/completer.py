@@ -24,7 +24,7 @@ from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.phases import Phase
-from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
+from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.abandoned_threads import report_running_steps
 from osprotocol._runtime.operations.conversation import end_open_calls
@@ -34,6 +34,7 @@ from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.decisions import note_unused
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Grouped, Operation, Transaction
+from osprotocol._text.excerpts import item_details, with_items
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import ApprovalRejectedError, OSProtocolError, RunTimedOutError, StoreError
 from osprotocol.protocol.retry import RetryLater
@@ -212,7 +213,8 @@ class Completer:
             attempt.out.end(command, done)
 
     def _log_error(self, attempt: Attempt, what: str, error: Exception) -> None:
-        text, trace = f"{what} failed: {summary_of(error)}", traceback_of(error, whole=False)
+        text = with_items(f"{what} failed: {summary_of(error)}", failed_items_of(error))
+        trace = traceback_of(error, whole=False)
         self._logs.add(attempt.claim, "error", text, None, {"traceback": trace} if trace else {}, always=True)
 
     async def _is_retryable(self, attempt: Attempt, error: Exception) -> bool:
@@ -372,7 +374,7 @@ def _requested_delay_ms(attempt: Attempt, error: Exception) -> int | None:
 
 def _info_of(error: Exception, after_ms: int | None) -> dict[str, Any]:
     """Return what a run stores of its error, with the details that a retry needs."""
-    details: dict[str, Any] = {}
+    details = item_details(failed_items_of(error))
     if isinstance(error, RunTimedOutError):
         details["timeoutMs"] = error.timeout_ms
     elif causes := causes_of(error):

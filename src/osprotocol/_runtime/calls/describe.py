@@ -51,6 +51,7 @@ __all__ = [
     "child_digest",
     "copied",
     "differs_by_defaults",
+    "excerpt",
     "had_iterators",
     "has_changed",
     "input_names",

@@ -15,7 +15,7 @@ from osprotocol._definition.callables import StepMethod, is_unique, origin_of
 from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._foundation.packages import package_of
 from osprotocol._runtime.calls.scope import Scope, cells_of
-from osprotocol._runtime.failures import is_users
+from osprotocol._runtime.failures import is_users, remove_item_notes
 from osprotocol._values.identity.content import Content, Path, TooLargeError, as_json
 from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.inspection.streams import is_single_use, unread_content
@@ -153,7 +153,7 @@ class Surroundings:
 
     def _visible(self, instance: Any) -> dict[str, Any]:
         """Return the attributes that count: not the private connections, caches and counters of a library object."""
-        found = attributes_of(instance)
+        found = remove_item_notes(attributes_of(instance))  # an error has the digest that it had in 0.5.0
         if not self._is_hidden(type(instance)):
             return found
         return {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
@@ -325,7 +325,7 @@ def _inside_of(instance: Any) -> tuple[list[Any], bool]:
     with suppress(TooLargeError):
         content = Content(_FEW_PARTS)
         for holder in pending if library not in _SERVICE_LIBRARIES else ():
-            found.append(as_json(content.read(attributes_of(holder))))
+            found.append(as_json(content.read(remove_item_notes(attributes_of(holder)))))
             inner = {id(one): one for _, one in content.live if str(type(one).__module__).partition(".")[0] == library}
             pending += [one for key, one in inner.items() if key not in seen and kind_of(one) == "object"]
             seen |= inner.keys()

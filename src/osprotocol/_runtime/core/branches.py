@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -94,9 +94,13 @@ class BranchGroup:
         event: the number of the event that recorded that outcome.
         has_code: one of several branches is more than a single operation.
         is_rollback: its only branch runs the undos of a `ctx.saga`.
+        is_map: each branch is the call for one item of a `ctx.map`.
+        indexes: for each branch of a gather or map, the index of its outcome among the results; None in other groups.
     """
 
     is_rollback = False
+    is_map = False
+    indexes: Sequence[int] | None = None
 
     def __init__(self, position: str, size: int, *, stops: bool, is_race: bool) -> None:
         self.position, self.size, self.stops, self.is_race = position, size, stops, is_race

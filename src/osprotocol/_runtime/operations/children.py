@@ -15,12 +15,14 @@ from osprotocol._lifecycle.pauses import pause_for_children
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.describe import (
+    CallArguments,
     old_child_digest,
 )
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Wait, Withdrawn
+from osprotocol._runtime.failures import note_items
 from osprotocol._runtime.operations.child_outcomes import (
     WITHDRAWN,
     lost_outcome,
@@ -29,6 +31,7 @@ from osprotocol._runtime.operations.child_outcomes import (
     request_outcome,
 )
 from osprotocol._runtime.operations.doubts import ask_before_start
+from osprotocol._runtime.operations.failed_items import item_of_child, outcome_with_item
 from osprotocol._runtime.operations.lookups import fetch, find
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome, take_reusable
@@ -39,6 +42,7 @@ from osprotocol._runtime.retry_later import RequestedDelays
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._text.excerpts import items_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.roundtrip import Loss
@@ -46,6 +50,7 @@ from osprotocol.errors import (
     ChildFailedError,
     InvalidOptionError,
     InvalidTransitionError,
+    InvalidValueError,
     LimitExceededError,
     RecordedTraceback,
 )
@@ -60,15 +65,19 @@ class _ChildCall(RunCall):
         id: of the child run.
         key: its row key, if this pass started it.
         branch: the branch that waits for it.
+        arguments: those of the call, for the excerpt of its item if it fails.
         wait: what the code waits on.
     """
 
-    __slots__ = ("branch", "id", "key", "wait")
+    __slots__ = ("arguments", "branch", "id", "key", "wait")
     wait: Wait
 
-    def __init__(self, attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], data: bytes) -> None:
+    def __init__(
+        self, attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments, data: bytes
+    ) -> None:
         super().__init__(attempt, branch.next_position(), workflow, data)
         self.branch = branch
+        self.arguments = arguments
         self.id = ""
         self.key = 0
 
@@ -96,7 +105,7 @@ class _ChildCall(RunCall):
         if change is not None and change.events and change.events[-1].type == "run.completed":
             self.finish(outcome_of(change.state, change.events[-1].value, None))
         else:
-            request_outcome(self.attempt, self.id, self.finish)
+            request_outcome(self.attempt, self.id, self._finish_with_item)
             self._limit_wait()
 
     def _limit_wait(self) -> None:
@@ -107,6 +116,12 @@ class _ChildCall(RunCall):
             entry = self.entry("child.completed", lost_outcome(self.id))
             until = held.at + attempt.cancellation.clock.period_us
             attempt.agenda.add_timer(until, attempt.claim.state.paused_us, held.number, self.branch, self.wait, entry)
+
+    def _finish_with_item(self, outcome: str | None) -> None:
+        """Deliver an outcome that may be a failure, which then names its item."""
+        if outcome is not None and not needs_loading(outcome):  # only a result is ever large
+            outcome = outcome_with_item(outcome, self.branch, self.workflow, self.arguments)
+        self.finish(outcome)
 
     def finish(self, outcome: str | None) -> None:
         """Deliver the outcome, if there is one and the code still waits for it."""
@@ -155,7 +170,7 @@ class _ChildCall(RunCall):
             if outcome == lost_outcome(run_id) and host_of(self.position):  # this caller has not withdrawn it
                 outcome = encode({**decode(outcome), "error": None})
             self.attempt.journal.record(self.entry("child.started", encode({"runId": run_id})))
-            self.finish(outcome)
+            self._finish_with_item(outcome)
 
         request_outcome(self.attempt, run_id, on_outcome)
 
@@ -165,9 +180,13 @@ async def run_child(
 ) -> Any:
     """Return the output of a child run, or raise its failure: replay it, reuse it, or start it and wait."""
     _check_depth(attempt)
-    data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    try:
+        data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    except InvalidValueError as error:
+        note_items(error, item_of_child(branch, workflow, (args, kwargs)))
+        raise
     _check_options(workflow)
-    child = _ChildCall(attempt, branch, workflow, data)
+    child = _ChildCall(attempt, branch, workflow, (args, kwargs), data)
     recorded = check_recorded(attempt, child.position, child)
     await pass_rejections(attempt, branch, child.description, is_new=recorded is None)
 
@@ -380,4 +399,5 @@ def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
     child.attempt.local(RequestedDelays).note(position, error.get("details") or {})
     failure.__osp_position__ = position  # type: ignore[attr-defined]
     failure.__osp_terminal__ = is_decided(outcome)  # type: ignore[attr-defined]
+    note_items(failure, items_in(outcome.get("details")))
     raise failure

@@ -18,7 +18,7 @@ from osprotocol._runtime.core.branches import BESIDE, Branch, BranchGroup, Join,
 from osprotocol._runtime.core.groups import stop
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import FEW
-from osprotocol._runtime.failures import is_terminal, summary_of
+from osprotocol._runtime.failures import failed_items_of, is_terminal, note_items, summary_of
 from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
@@ -40,6 +40,7 @@ class FanOut(BranchGroup):
         super().__init__(branch.next_position(), size, stops=stops, is_race=is_race)
         self._attempt, self._branch, self._left = attempt, branch, size
         self.outcomes: list[Any] = [None] * size
+        self.indexes = None if is_race else range(size)
         self._branches: list[Branch] = []
         self._waiting: deque[int] = deque()
         self._wait: Join | None = None
@@ -196,7 +197,17 @@ class FanOut(BranchGroup):
             self._attempt.claim.warn_once(f"the cleanup of a stopped branch failed: {summary_of(error)}")
 
 
-class FinishingMap(FanOut):
+class Map(FanOut):
+    """The group of a `ctx.map`. `order` has the index of the item for each branch."""
+
+    is_map = True
+
+    def __init__(self, attempt: Attempt, branch: Branch, order: Sequence[int], *, stops: bool) -> None:
+        super().__init__(attempt, branch, len(order), stops=stops)
+        self.indexes = order
+
+
+class FinishingMap(Map):
     """The group of a `ctx.map(..., finish=True)`, whose error describes its failed items."""
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
@@ -226,7 +237,9 @@ def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> li
     error.results = outcomes
     error.__osp_terminal__ = all(is_terminal(one) for _, one in failures)  # type: ignore[attr-defined]
     shown = [one for _, one in failures[:_FAILURES_SHOWN]]
-    raise error from ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
+    cause = ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
+    note_items(error, failed_items_of(cause))
+    raise error from cause
 
 
 def _short_repr(item: Any) -> str:

@@ -9,13 +9,15 @@ from typing import Any
 from osprotocol._foundation import debugger
 from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
-from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.failures import error_info, note_items
+from osprotocol._runtime.operations.failed_items import item_fields, item_of_step
 from osprotocol._runtime.operations.matching import load
 from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.retry_later import RETRY_AFTER, RequestedDelays
 from osprotocol._runtime.stored.events import KEY, RUN
+from osprotocol._text.excerpts import items_in
 from osprotocol._values.tagged.data import name_of, subclass_named
 from osprotocol._values.tagged.exceptions import dump_exception, load_exception, with_text
 from osprotocol.errors import (
@@ -35,7 +37,7 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     info = _facts_of(call, error, attempts)
     if isinstance(error, Withdrawn):
         return info  # never delivered to code: `ctx.host` recognizes it by its name
-    info |= call.excerpt(attempts)
+    info |= call.excerpt(attempts) | item_fields(item_of_step(call))
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
     if isinstance(codec, SharingCodec):
         with suppress(WorkflowDefinitionError):  # the attempt fails with this error anyway
@@ -99,6 +101,7 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
     call.attempt.local(RequestedDelays).note(call.position, info)
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
+    note_items(failure, items_in(info.get("details")))
     return failure
 
 

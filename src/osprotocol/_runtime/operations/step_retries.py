@@ -16,9 +16,11 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Wait, Withdrawn
 from osprotocol._runtime.failures import error_info, summary_of
 from osprotocol._runtime.hosting.parallel_calls import wake_held_errors
+from osprotocol._runtime.operations.failed_items import item_fields, item_of_step
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.events import KEY
+from osprotocol._text.excerpts import with_items
 from osprotocol._values.json import decode, encode
 from osprotocol.errors import (
     InvalidValueError,
@@ -83,7 +85,8 @@ async def _delay_us_after(attempt: Attempt, retry: Retry, error: Exception, fail
 async def _record_retry(call: StepCall, retry: Retry, error: Exception, failures: int, delay_us: int) -> PlannedRetry:
     attempt = call.attempt
     until = attempt.worker.clock.now() + delay_us
-    data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.claim.state.paused_us}
+    info = error_info(error) | item_fields(item_of_step(call))
+    data = {"attempt": failures, "error": info, "until": until, "paused": attempt.claim.state.paused_us}
     if call.key is not None:
         data[KEY] = call.key
     with _retrying(call, until - delay_us, data):
@@ -110,10 +113,11 @@ async def finish_retry_delay(call: StepCall, retrying: Event) -> None:
 
 def _log_failed_try(call: StepCall, error: Exception, number: int, trace: str | None) -> None:
     ref = call.name, call.position
+    item = item_of_step(call)
     if isinstance(error, RetryLater) and not error._is_last:
-        call.attempt.claim.log("info", f"step {call.name} {error} (try {number})", ref)
+        call.attempt.claim.log("info", with_items(f"step {call.name} {error} (try {number})", item), ref)
     else:
-        text = f"step {call.name} failed (try {number}): {summary_of(error)}"
+        text = with_items(f"step {call.name} failed (try {number}): {summary_of(error)}", item)
         call.attempt.claim.log("warning", text, ref, {"traceback": trace} if trace else {})
 
 

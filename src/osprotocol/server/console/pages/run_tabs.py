@@ -8,6 +8,7 @@ from typing import Any
 from fastapi import Request
 
 from osprotocol._foundation import limits
+from osprotocol._text.excerpts import items_in
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.events import Event
@@ -134,6 +135,7 @@ async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bo
     elif bar.outcome == "failed" or (bar.kind == "child" and bar.outcome not in ("", "completed")):
         error = data.get("error") if bar.kind == "child" else data
         detail["error"] = error or {"type": "", "message": bar.outcome}
+        detail["failed_items"] = items_in(data.get("details"))
     elif bar.outcome == "completed" and "result" in data:
         detail["result"], detail["large"] = data["result"], events[-1].large
     # A fork inherits the outcomes up to its fork point, failures too; a retry repeats what ended the run.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from osprotocol._text.excerpts import items_in
 from osprotocol._text.status import error_line
 from osprotocol.errors import _prices
 from osprotocol.errors._wording import without_run_suffix
@@ -27,6 +28,7 @@ class Failure:
         done: the number of completed steps, which a retry does not run again; 0 if it is unknown.
         line: where the exception was raised, if known.
         saga_note: what a rollback means for a retry; empty without a complete one.
+        items: the first failed items of a fan-out.
     """
 
     error: str
@@ -34,6 +36,7 @@ class Failure:
     done: int
     line: CodeLine | None
     saga_note: str = ""
+    items: tuple[str, ...] = ()
 
 
 def cause_of(run: RunSnapshot, timeline: Timeline) -> Bar | None:
@@ -64,6 +67,7 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
         done=0 if timeline.skipped else sum(map(_is_kept_step, timeline.bars)),
         line=raised_at(traceback) if isinstance(traceback, str) else None,
         saga_note=_saga_note(timeline),
+        items=tuple(items_in(run.error.details)),
     )
 
 

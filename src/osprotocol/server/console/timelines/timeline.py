@@ -12,6 +12,7 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle.positions import group_of, groups_around
 from osprotocol._lifecycle.saga_records import ROLLED_BACK, STARTED
 from osprotocol._lifecycle.undos import Undos
+from osprotocol._text.excerpts import items_in
 from osprotocol._text.outlines import STATUS_BY_ACTIVITY, UNFINISHED, Outline
 from osprotocol.engine import EventHead
 from osprotocol.protocol.events import STEPS_OVER, Event
@@ -57,6 +58,7 @@ class Bar:
         progress: the progress that a running step reports.
         title: the step's title, if its function provides one.
         arguments: the arguments of a failed step.
+        item: the text that names the item of a failed step in a fan-out.
         run: the run `run_id` as it is now; see `Timeline.with_runs`.
         is_undo: whether it is a step or request of a saga's rollback, or stands for an undo that was skipped.
         is_rolled_back: whether it is in the block of a saga whose undos have all finished.
@@ -81,6 +83,7 @@ class Bar:
     progress: ExecutionProgress | None = None
     title: str | None = None
     arguments: dict[str, Any] | None = None
+    item: str = ""
     run: Outline | None = None
     is_undo: bool = False
     is_rolled_back: bool = False
@@ -123,9 +126,9 @@ class Bar:
 
     @property
     def caption(self) -> str:
-        """Text that distinguishes the bar from others of its name: its title, scalar arguments or position."""
-        if self.title:
-            return self.title
+        """Text that distinguishes the bar from others of its name: its title, item, scalar arguments or position."""
+        if self.title or self.item:
+            return self.title or self.item
         values = (self.arguments or {}).values()
         text = ", ".join(str(one) for one in values if isinstance(one, str | int | float) and not isinstance(one, bool))
         text = text if len(text) <= _CAPTION_CHARACTERS else f"{text[: _CAPTION_CHARACTERS - 1]}…"
@@ -392,6 +395,8 @@ class Timeline:
             bar.run_id = data.get("runId") or bar.run_id
         if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
+        if phase == "failed":
+            bar.item = "".join(items_in(data.get("details")))
         if phase == "retrying":
             bar.failures.append(FailedTry(event.at, _error_text(data)[: limits.ERROR_CHARACTERS]))
             bar.tries += 1
