@@ -1,22 +1,20 @@
-"""`connect`: from a URL to a client of a database or a server; `run`: for scripts without an event loop."""
+"""`connect`: from a URL to a client of a database or a server."""
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import os
 import re
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from osprotocol import _compat
 from osprotocol._client import current
 from osprotocol._client.current import Target, default_address
-from osprotocol._client.engine_access import engine_of
 from osprotocol._client.start_labels import callback_labels
 from osprotocol._definition import hooks
 from osprotocol._definition.queues import chosen_queues, warn_of_undeclared
@@ -26,10 +24,9 @@ from osprotocol._foundation.extras import require_extra
 from osprotocol._foundation.ids import Ids
 from osprotocol._foundation.platform import check_embedded, check_sqlite, system
 from osprotocol._foundation.urls import is_postgres, is_server, path_of, text_of
-from osprotocol._run import Run
-from osprotocol.errors import BlockingCallError, InvalidOptionError, UnsupportedPlatformError
+from osprotocol.errors import InvalidOptionError, UnsupportedPlatformError
 from osprotocol.protocol._options import span_ms
-from osprotocol.workflow import Workflow, known_queues, running
+from osprotocol.workflow import known_queues, running
 
 if TYPE_CHECKING:
     from osprotocol._engine.backend import Backend
@@ -38,12 +35,14 @@ if TYPE_CHECKING:
     from osprotocol.engine import Engine
 
 Durability = Literal["full", "normal", "off"]
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 class _SqlAlchemyUrl(Protocol):
     def render_as_string(self, hide_password: bool = ...) -> str: ...
+
+
+class _PydanticUrl(Protocol):
+    def unicode_string(self) -> str: ...
 
 
 class _TestHost(Protocol):
@@ -61,7 +60,7 @@ _test_hosts: list[_TestHost] = []
 
 @_compat.also_accepts(_compat.connect_hooks)
 def connect(
-    url: str | os.PathLike[str] | _SqlAlchemyUrl | None = None,
+    url: str | os.PathLike[str] | _SqlAlchemyUrl | _PydanticUrl | None = None,
     *,
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
@@ -77,9 +76,10 @@ def connect(
 
     Args:
         url: a file path or ``sqlite:PATH``, a ``postgresql:`` URL for several machines, or the ``http:`` or ``https:``
-            URL of a server. SQLAlchemy's URLs work too, as a string or a `URL`. Default: ``OSP_URL`` if it is set;
-            otherwise the nearest ``.osp/runs.db`` in the working directory or a parent, or a new one in the working
-            directory. In a step or a callback, its worker's database replaces a default database.
+            URL of a server. SQLAlchemy's URLs work too, as a string or a `URL`, and so do Pydantic's URL types, such
+            as `PostgresDsn`. Default: ``OSP_URL`` if it is set; otherwise the nearest ``.osp/runs.db`` in the working
+            directory or a parent, or a new one in the working directory. In a step or a callback, its worker's database
+            replaces a default database.
         worker: whether this process also executes runs of the workflows that it has imported.
         queues: the queues whose runs the worker executes. Default: ``default``, for workflows without a queue.
         concurrency: how many runs execute at the same time. Waiting runs do not count.
@@ -109,7 +109,7 @@ def connect(
 
 
 def connect_hooked(
-    url: str | os.PathLike[str] | _SqlAlchemyUrl | None = None,
+    url: str | os.PathLike[str] | _SqlAlchemyUrl | _PydanticUrl | None = None,
     *,
     clock: Clock | None = None,
     ids: Ids | None = None,
@@ -350,71 +350,6 @@ def _has_stopped(engine: Engine) -> None:
     from osprotocol._engine.signals import forget
 
     forget(engine)
-
-
-@_compat.also_accepts(_compat.first_by_name)
-def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
-    """Run a workflow and return its result, for scripts without an event loop.
-
-    Uses the default database of `connect`. A workflow with a queue needs a worker for that queue; until there is one,
-    this logs a warning and waits.
-
-    Survives a crash: the run. It continues when a worker with this workflow connects to the database. So a
-    repeated script executes both runs, and logs a warning; with ``with_options(key=...)``, it only continues the first.
-
-    Raises:
-        RunFailedError: the run failed.
-        RunCancelledError: the run was cancelled.
-        BlockingCallError: an event loop is already running in this thread, as in a notebook.
-    """
-    hooks.import_deferred()  # before the event loop, in which Django rejects the ORM
-    client = connect_hooked(purpose="one-off", **_compat.pop_connect_settings(workflow, args, kwargs))
-    created = Run(workflow, args, kwargs)
-
-    async def main() -> R:
-        async with client:
-            set_own_run = _watch_earlier_runs(engine_of(client))
-            execution = await created.start_alone()
-            set_own_run(execution.id)
-            try:
-                return await execution.result
-            finally:
-                if execution.status.is_final:
-                    await _wait_for_child_rollbacks(engine_of(client), execution.id)
-
-    return _run_without_loop(main)
-
-
-async def _wait_for_child_rollbacks(engine: Any, run_id: str) -> None:
-    if engine.name == "embedded":
-        from osprotocol._engine.child_rollbacks import wait_for_child_rollbacks
-
-        await wait_for_child_rollbacks(engine, run_id)
-
-
-def _watch_earlier_runs(engine: Any) -> Callable[[str], None]:
-    """Warn if a script's worker continues earlier runs. Returns a function that takes the id of its own."""
-    if engine.name != "embedded":
-        return lambda run_id: None
-    from osprotocol._engine.worker.earlier_runs import EarlierRuns
-
-    return EarlierRuns(engine.worker).set_own
-
-
-def _run_without_loop(main: Callable[[], Coroutine[Any, Any, R]]) -> R:
-    """The result of a coroutine, for code without an event loop."""
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        pass
-    else:
-        raise BlockingCallError(
-            "while an event loop is running, as in a notebook",
-            "connect once with 'client = await osprotocol.connect().open()', "
-            "then use 'await (await workflow.start(...)).result'",
-            "osprotocol.run()",
-        )
-    return asyncio.run(main())
 
 
 current.connect = connect

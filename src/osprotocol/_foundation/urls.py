@@ -23,19 +23,29 @@ _FORMS: Final = "use a path, postgresql://USER@HOST/DATABASE or http://HOST:PORT
 
 def is_url(value: object) -> bool:
     """Return whether a value has one of the types of `text_of`."""
-    return isinstance(value, str | os.PathLike) or hasattr(value, "render_as_string")
+    return isinstance(value, str | os.PathLike) or hasattr(value, "render_as_string") or _is_pydantic_url(value)
+
+
+def _is_pydantic_url(value: object) -> bool:
+    return hasattr(value, "unicode_string")  # its URL types have no public base class in common
 
 
 def text_of(url: Any) -> str:
-    """Return the text of a string, a path or SQLAlchemy's `URL`, whose ``str()`` lacks the password.
+    """Return the text of a string, a path, Pydantic's URL, or SQLAlchemy's, whose ``str()`` lacks the password.
 
     Raises:
         InvalidOptionError: it is something else.
     """
     if not is_url(url):
-        raise InvalidOptionError("url", f"must be a string, a path or an SQLAlchemy URL, not {type(url).__name__}")
+        kinds = "a string, a path, or a URL of SQLAlchemy or Pydantic"
+        raise InvalidOptionError("url", f"must be {kinds}, not {type(url).__name__}")
     if isinstance(url, str | os.PathLike):
         return without_line_end(os.fsdecode(url))
+    if _is_pydantic_url(url):
+        from urllib.parse import unquote
+
+        # Pydantic has escaped the path, but what follows the prefix ``sqlite:`` is taken literally.
+        return unquote(text) if (text := str(url)).startswith("sqlite:") else text
     return re.sub("^sqlite:", "sqlite+pysqlite:", url.render_as_string(hide_password=False))
 
 

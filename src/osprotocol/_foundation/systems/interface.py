@@ -126,6 +126,12 @@ class System(Protocol):
     def discard_input(self) -> None:
         """Discard what the user has typed so far."""
 
+    def is_background_job(self, descriptor: int) -> bool:
+        """Return whether another job of the shell has this terminal in the foreground."""
+
+    def hides_typed_line(self, descriptor: int) -> bool:
+        """Return whether a terminal reads a line without showing it, as for a password."""
+
     def can_write_at_once(self, descriptor: int) -> bool:
         """Return whether writing a line cannot wait for the reader of a pipe."""
 

@@ -232,6 +232,23 @@ def discard_input() -> None:
         termios.tcflush(sys.stdin.fileno(), termios.TCIFLUSH)
 
 
+def is_background_job(descriptor: int) -> bool:
+    try:
+        return os.tcgetpgrp(descriptor) != os.getpgrp()
+    except OSError:  # it is not the controlling terminal of this process, so it has no jobs
+        return False
+
+
+def hides_typed_line(descriptor: int) -> bool:
+    import termios
+
+    try:
+        modes = termios.tcgetattr(descriptor)[3]
+    except termios.error:
+        return False
+    return bool(modes & termios.ICANON) and not modes & termios.ECHO
+
+
 def can_write_at_once(descriptor: int) -> bool:
     return bool(select.select([], [descriptor], [], 0)[1])
 

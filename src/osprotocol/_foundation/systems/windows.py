@@ -252,6 +252,14 @@ def discard_input() -> None:
         win32.discard_keys(console)
 
 
+def is_background_job(descriptor: int) -> bool:
+    return False  # a console has no job control
+
+
+def hides_typed_line(descriptor: int) -> bool:
+    return False  # `getpass` reads single keys, and changes no mode of the console
+
+
 def can_write_at_once(descriptor: int) -> bool:
     return not stat.S_ISFIFO(os.fstat(descriptor).st_mode)  # `select` takes only sockets
 

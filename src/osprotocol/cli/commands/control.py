@@ -23,6 +23,9 @@ from osprotocol.execution import Execution
 from osprotocol.protocol.events import CANCELLING, BulkResult
 from osprotocol.protocol.snapshot import RunSnapshot
 
+_NO_WORKER = "no running worker has workflow"
+"""How `RunSnapshot.stuck` begins if that is the reason."""
+
 RunIds = Annotated[
     list[str] | None, typer.Argument(metavar="[RUN]...", help="Run ids. Without them, use a filter such as --label.")
 ]
@@ -139,23 +142,49 @@ async def retry(
     failure: FailureId = None,
     ended_since: EndedSince = None,
     now: Annotated[bool, typer.Option("--now", help="Instead, skip the delay of runs that are retrying.")] = False,
-) -> ExitCode:
+    target: Annotated[
+        str | None,
+        typer.Option(
+            "--run",
+            metavar="TARGET",
+            help="Execute the retry of one run in this process and follow it, as 'osp run TARGET' does.",
+        ),
+    ] = None,
+) -> int:
     """Retry failed or cancelled runs as new runs.
 
     Filters find only failed runs that do not already continue as another run. For cancelled runs, use --status.
     'osp failures' shows first how many runs failed, and why.
     """
     if now:
-        if again or failure is not None or ended_since is not None:
-            raise CommandError("--now is for runs that have not ended; leave out --again, --failure and --ended-since")
+        if again or any(option is not None for option in (failure, ended_since, target)):
+            options = "--again, --failure, --ended-since and --run"
+            raise CommandError(f"--now is for runs that have not ended; leave out {options}")
         return await _steer(session, runs, chosen, c.RetryNow(by or ""))
     chosen.update(ended(failure, ended_since))
     if runs and len(runs) == 1 and not chosen:
-        async with session.connect() as client:
-            old = await client.get(runs[0])
-            _write_new_run(session, await old.retry(again=again, by=by), f"retry of {old.id}")
-        return ExitCode.SUCCESS
+        return await _retry_one(session, runs[0], target, again=again, by=by)
+    if target is not None:
+        raise CommandError("--run follows one run, so name exactly one, without filters; for many, start 'osp worker'")
     return await _steer(session, runs, chosen, c.RetryRun(by or "", again))
+
+
+async def _retry_one(session: Session, run: str, target: str | None, *, again: bool, by: str | None) -> int:
+    if target is not None:
+        from osprotocol.cli.commands.retry_here import retry_here  # the other commands here need no worker
+
+        return await retry_here(session, run, target, again=again, by=by)
+    async with session.connect() as client:
+        old = await client.get(run)
+        snapshot = (await old.retry(again=again, by=by)).snapshot
+    if not session.is_remote and (snapshot.stuck or "").startswith(_NO_WORKER):
+        osp = session.command_prefix
+        advice = f"start one with: {osp} worker TARGET  (or execute it here: {osp} retry {old.id} --run TARGET)"
+        obstacle = f"{_NO_WORKER} {snapshot.workflow!r}; {advice}"
+    else:
+        obstacle = snapshot.stuck or ""
+    _write_new_run(session, snapshot, f"retry of {old.id}", obstacle)
+    return ExitCode.SUCCESS
 
 
 @command("fork", price=_prices.FORK)
@@ -174,14 +203,14 @@ async def fork(
     """
     async with session.connect() as client:
         old = await client.get(run)
-        _write_new_run(session, await old.fork(after, by=by), f"fork of {old.id}")
+        snapshot = (await old.fork(after, by=by)).snapshot
+    _write_new_run(session, snapshot, f"fork of {old.id}", snapshot.stuck)
 
 
-def _write_new_run(session: Session, execution: Execution[Any], what: str) -> None:
-    snapshot = execution.snapshot
+def _write_new_run(session: Session, snapshot: RunSnapshot, what: str, obstacle: str | None) -> None:
     session.write(snapshot, snapshot.id)
     if not session.json:
-        say(f"started a {what}" + (f"; {clean(snapshot.stuck)}" if snapshot.stuck else ""))
+        say(f"started a {what}" + (f"; {clean(obstacle)}" if obstacle else ""))
 
 
 async def _steer(session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.Steering) -> ExitCode:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import os
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
 
@@ -16,38 +14,30 @@ from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
-from osprotocol.cli.interactive.display import Bar, Display, Lines
-from osprotocol.cli.interactive.follow import DetachedError, Follower
+from osprotocol.cli.interactive.foreground import Foreground
 from osprotocol.cli.interactive.forms import InputEndedError, ask_missing
+from osprotocol.cli.interactive.hints import Hints, had_ended, real_now
+from osprotocol.cli.interactive.interrupted import Choice, Interrupted, ask_about_interrupted
 from osprotocol.cli.interactive.terminal import Terminal
-from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.log_output import BackgroundLogHandler
-from osprotocol.cli.output import clean, say, to_json, write, write_value
+from osprotocol.cli.output import clean, say
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflow
 from osprotocol.cli.values import duration, input_of, labels, retry, start_time, wanted
 from osprotocol.client import Client
-from osprotocol.errors import OSProtocolError, UnknownWorkflowError
+from osprotocol.errors import UnknownWorkflowError
 from osprotocol.execution import Execution
-from osprotocol.protocol.run import RunOptions, RunStatus
+from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
 from osprotocol.workflow import Workflow, known_queues, served_workflow
 
-_EXIT_CODE_BY_STATUS = {
-    RunStatus.COMPLETED: ExitCode.SUCCESS,
-    RunStatus.FAILED: ExitCode.FAILED,
-    RunStatus.CANCELLED: ExitCode.CANCELLED,
-}
-
 
 class _Start(NamedTuple):
-    """The run that the command line asks for. It has a `queue` if ``--queue`` gives it one."""
+    """The run that the command line asks for."""
 
     target: str
     workflow: Workflow[..., Any]
     arguments: Arguments
-    queue: str | None
 
     async def send(self, client: Client) -> Execution[Any]:
         """Start it."""
@@ -119,8 +109,10 @@ async def run(
     """Start a run and follow it until it ends.
 
     This process executes the run; with a server, its workers do. A workflow with a queue waits for a worker of that
-    queue, unless --queue names it. To continue a run after a crash, repeat the command with the same --key, or start a
-    worker.
+    queue, unless --queue names it.
+
+    To continue an interrupted run, repeat the command. In a terminal, it finds the run by its input, and asks. In
+    scripts, and with --answers, --detach, --each, --json or --quiet, it finds the run only by --key.
     """
     workflow, schema = await find_target(session, target)
     on_timeout = on_timeout.lower()
@@ -142,50 +134,24 @@ async def run(
     words = words or []
     if each is not None:
         return await start_each(session, workflow, each, words, target)
-    start = _Start(target, workflow, await input_from(session, workflow, schema, words), options.queue)
+    start = _Start(target, workflow, await input_from(session, workflow, schema, words))
     if detach:
         return await _detach(session, start)
-    return await _follow(session, start, queues, scripted_answers, wait=wait, quiet=quiet)
+    may_ask = session.interactive and not (quiet or answers or key is not None or session.is_remote)
+    is_repeatable = may_ask or key is not None
+    foreground = Foreground(session, target, workflow, queues, scripted_answers, wait, quiet, is_repeatable)
+    return await _continue_or_start(foreground, start) if may_ask else await foreground.follow(start.send)
 
 
-async def _follow(
-    session: Session, start: _Start, queues: frozenset[str] | None, answers: Answers | None, *, wait: bool, quiet: bool
-) -> int:
-    """Start a run, and show it until it ends. Without a server, this process is a worker for `queues` meanwhile."""
-    is_worker = not session.is_remote
-    served = queues if is_worker else None
-    is_silent = quiet or session.json
-    display = _display_for(session, is_silent=is_silent)
-    with (
-        Interrupts(may_ask=session.interactive) as interrupts,
-        BackgroundLogHandler() as background_log,
-        display.opened(),
-    ):
-        async with session.connect(worker=is_worker, create=True, purpose="one-off", queues=served) as client:
-            execution = await start.send(client)
-            background_log.follow(execution.id)
-            if not is_silent:
-                if is_worker:
-                    await _report_other_runs(client, execution)
-                    _report_other_queue(start, execution, served)
-                _report_wait(execution, is_worker=is_worker)
-            follower = Follower(session, client, execution, interrupts, display, start.target, answers, wait)
-            try:
-                status = await follower.to_end()
-            except DetachedError as detached:
-                if session.json:
-                    write(to_json(execution.snapshot))
-                return detached.exit_code
-            await _print_result(session, start.workflow, execution)
-            if is_worker:
-                await follower.wait_for_child_rollbacks()
-            return _EXIT_CODE_BY_STATUS[status]
-
-
-def _display_for(session: Session, *, is_silent: bool) -> Display:
-    if is_silent:
-        return Display()
-    return Bar() if session.interactive else Lines()
+async def _continue_or_start(foreground: Foreground, start: _Start) -> int:
+    """Follow an interrupted run with the same input if the user wants that, and otherwise a new run."""
+    match await ask_about_interrupted(foreground.session, start.workflow, start.arguments):
+        case Interrupted(interrupted, Choice.CONTINUE):
+            return await foreground.follow(lambda client: client.get(interrupted.id, start.workflow))
+        case Interrupted(interrupted, Choice.RESTART):
+            return await foreground.follow(start.send, replaces=interrupted.id)
+        case _:
+            return await foreground.follow(start.send)
 
 
 def _queue_of_run(workflow: Workflow[..., Any], queues: frozenset[str] | None, *, only_starts: bool) -> str | None:
@@ -232,10 +198,12 @@ async def input_from(
 
 async def _detach(session: Session, start: _Start) -> int:
     async with session.connect(create=True) as client:
-        execution = await start.send(client)
-        snapshot = execution.snapshot
+        began_at = real_now()
+        snapshot = (await start.send(client)).snapshot
     session.write(snapshot, snapshot.id)
-    if is_pause(snapshot.stuck):
+    if had_ended(snapshot, began_at) and not session.json:
+        say(Hints(session.command_prefix, start.target, session.is_remote).ended_earlier(snapshot))
+    elif is_pause(snapshot.stuck):
         say(clean(snapshot.stuck))
     elif snapshot.stuck and not session.is_remote:
         problem, options = "has this workflow", ""
@@ -243,46 +211,3 @@ async def _detach(session: Session, start: _Start) -> int:
             problem, options = f"serves queue {queue!r}", f" --queue {queue}"
         say(f"no running worker {problem}; start one with: osp worker {system.quote(clean(start.target))}{options}")
     return ExitCode.SUCCESS
-
-
-async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:
-    """Print a notice if this process, a temporary worker, is also executing other unfinished runs."""
-    in_progress = await client.runs(status=[RunStatus.IN_PROGRESS])
-    pid_suffix = f":{os.getpid()}"  # a worker's name is host:process
-    count = sum(
-        1
-        for one in in_progress.items
-        if (one.worker or "").endswith(pid_suffix) and execution.id not in (one.id, one.parent_id)
-    )
-    if count:
-        runs = f"{count}{'+' if in_progress.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
-        advice = "with --key, a repeated command follows its earlier run instead"
-        say(f"also continuing {runs} of this file until run {execution.id} ends; {advice}")
-
-
-def _report_other_queue(start: _Start, execution: Execution[Any], served: frozenset[str] | None) -> None:
-    """Print a notice if the workflow declares a queue that this process does not serve."""
-    declared = start.workflow.queue
-    if start.queue is None and declared not in (served or (DEFAULT_QUEUE,)):
-        say(f"run {execution.id} is for the workers of queue {declared!r}; to execute it here, add --queue {declared}")
-
-
-def _report_wait(execution: Execution[Any], *, is_worker: bool) -> None:
-    """Print why a new run does not begin. If this process is a worker, only a pause is worth a notice."""
-    stuck = execution.snapshot.stuck
-    if stuck and (not is_worker or is_pause(stuck)):
-        say(f"run {execution.id} is waiting: {clean(stuck)}")
-
-
-async def _print_result(session: Session, workflow: Workflow[..., Any], execution: Execution[Any]) -> None:
-    result, error = None, None
-    try:
-        result = json.loads(workflow.output.dump(await execution.result)[0])
-    except OSProtocolError as caught:
-        error = caught
-    if session.json:
-        write(to_json({**execution.snapshot.to_wire(), "result": result}))
-    elif error is not None:
-        say(f"osp: {clean(error)}")
-    elif result is not None:
-        write_value(result)

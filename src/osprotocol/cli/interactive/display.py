@@ -1,18 +1,20 @@
-"""The progress display of `osp run`: a live bar in a terminal, lines otherwise, and nothing with `--quiet`."""
+"""The progress display of `osp run` and of scripts: a live bar in a terminal, lines, or nothing."""
 
 from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, redirect_stdout, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from textwrap import indent
-from typing import IO, TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from osprotocol._foundation import debugger
 from osprotocol._text.status import state_text
-from osprotocol.cli.output import clean, duration, for_terminal, on_terminal, say, so_far
+from osprotocol.cli.interactive.status_line import StatusLine
+from osprotocol.cli.output import clean, duration, for_terminal, is_terminal, say, so_far
 from osprotocol.protocol.events import LogLine, StepRecord
+from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
 
 if TYPE_CHECKING:
@@ -61,61 +63,49 @@ class Lines(Display):
         say(log_text(line))
 
 
-class _Output:
-    """A stream whose writes go wherever `choose` says at that moment."""
-
-    def __init__(self, stream: IO[str], choose: Callable[[], IO[str]]) -> None:
-        self._stream = stream
-        self._choose = choose
-
-    def __getattr__(self, name: str) -> Any:
-        is_writing = name in ("write", "writelines", "flush")
-        return getattr(self._choose() if is_writing else self._stream, name)
-
-
 class Bar(Display):
-    """Shows a progress bar below the log, on standard error, except at a debugger's prompt."""
+    """Shows a progress bar below all other output, on standard error, except at a debugger's prompt."""
 
     def __init__(self) -> None:
-        from rich.file_proxy import FileProxy
-
         self._progress = _new_progress()
         self._task = self._progress.add_task("", total=None, count="")
-        self._is_visible = False
-        self._drawing = threading.RLock()
-        self._stdout = sys.stdout
-        self._above: Any = FileProxy(self._progress.console, sys.stdout)
+        self._line = StatusLine()
+        self._lock = threading.Lock()
+        self._shown: tuple[RunStatus, ExecutionProgress] | None = None
+        self._was_hidden = False
 
     @contextmanager
     def opened(self) -> Iterator[None]:
-        """Animate the bar, and print the workflow's output above it, unless that is redirected to a file."""
+        """Animate the bar, also while a step blocks the event loop."""
         closed = threading.Event()
         thread = threading.Thread(target=self._animate, args=(closed,), name="osprotocol-bar", daemon=True)
         debugger.keep_running(thread)
         thread.start()
-        # Also while the bar is hidden: pdb keeps the stream that it finds, and writes to it before each prompt.
-        output: Any = _Output(self._stdout, self._choose_output)
-        try:
-            with redirect_stdout(output) if on_terminal() else nullcontext():
+        with self._line.opened():
+            try:
                 yield
-        finally:
-            closed.set()
-
-    def _choose_output(self) -> IO[str]:
-        if debugger.is_caller():
-            self.hide()
-        return self._above if self._is_visible else self._stdout
+            finally:
+                closed.set()
+                self.hide()
 
     def _animate(self, closed: threading.Event) -> None:
         while not closed.wait(_REDRAW_S):
-            with self._drawing, suppress(OSError):  # the terminal is gone
-                if debugger.is_stopped():
-                    self.hide()
-                elif self._is_visible:
-                    self._progress.refresh()
+            with self._lock:
+                if self._shown is not None:
+                    self._draw()
+
+    def _draw(self) -> None:
+        if debugger.is_stopped():
+            self._line.set("")
+            return
+        console = self._progress.console
+        with console.capture() as captured:
+            # A character in the last column would make some terminals begin another line.
+            console.print(self._progress.get_renderable(), width=max(1, console.width - 1))
+        self._line.set(captured.get().partition("\n")[0])
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
-        """Redraw the bar, unless the run has ended."""
+        """Update the bar, unless the run has ended."""
         if run.status.is_final:
             return
         total = run.progress.total or None
@@ -126,27 +116,33 @@ class Bar(Display):
             completed=min(run.progress.current, total) if total else 0,
             count=count_text(run.progress),
         )
-        with self._drawing:
-            if not self._is_visible and not debugger.is_stopped():
-                self._progress.start()
-                self._is_visible = True
+        with self._lock:
+            before, self._shown = self._shown, (run.status, run.progress)
+            if before is None:
+                self._line.reclaim(is_line_ended=self._was_hidden)  # it was hidden for a prompt, which has ended
+                self._draw()
+            elif before != self._shown:
+                self._line.reclaim()  # the code that took the terminal has got further
 
     def log(self, line: LogLine) -> None:
         """Write the log line above the bar."""
-        if not self._is_visible:
-            say(log_text(line))
-        else:
-            from rich.text import Text
-
-            self._progress.console.print(Text(for_terminal(log_text(line))))
+        say(log_text(line))
 
     def hide(self) -> None:
-        """Remove the bar and restore the cursor."""
-        with self._drawing:
-            if self._is_visible:
-                self._is_visible = False
-                self._above.flush()
-                self._progress.stop()
+        """Remove the bar."""
+        with self._lock:
+            self._shown, self._was_hidden = None, True
+            self._line.set("")
+
+
+def can_show_bar() -> bool:
+    """Return whether standard error is a terminal that can redraw a line."""
+    if not is_terminal(sys.stderr):
+        return False
+    from rich.console import Console
+
+    console = Console(stderr=True)
+    return console.is_terminal and not console.is_dumb_terminal and not console.legacy_windows
 
 
 def _new_progress() -> Progress:
@@ -160,10 +156,7 @@ def _new_progress() -> Progress:
         TextColumn("{task.fields[count]}", markup=False),
         TimeElapsedColumn(),
         console=Console(stderr=True),
-        transient=True,
         auto_refresh=False,
-        redirect_stdout=False,
-        redirect_stderr=True,
     )
 
 

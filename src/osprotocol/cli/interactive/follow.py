@@ -9,24 +9,20 @@ from typing import Any, NoReturn
 
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import debugger
-from osprotocol._foundation.platform import system
 from osprotocol._foundation.tasks import cancel_all
-from osprotocol._http.updates import load
-from osprotocol._lifecycle import calls
-from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
-from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.display import Display
 from osprotocol.cli.interactive.forms import InputEndedError, ask_request, votes_and_expiry_text
+from osprotocol.cli.interactive.hints import Hints
+from osprotocol.cli.interactive.running_steps import RunningSteps
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.output import clean, say, short
+from osprotocol.cli.output import clean, say
 from osprotocol.cli.session import Session
 from osprotocol.client import Client
 from osprotocol.errors import InvalidAnswerError, OSProtocolError, RequestClosedError, StaleRequestError
 from osprotocol.execution import Execution
-from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, Event, StepRecord
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 
@@ -51,9 +47,10 @@ class Follower:
     """Follows one run on behalf of one command.
 
     Attributes:
-        target: the target that the run was started from, used in the hint on how to continue it.
+        hints: words the commands that answer or continue the run.
         answers: answers from a file; with None, the user is prompted if the session is interactive.
         wait: whether to keep following while the run waits for an answer from elsewhere.
+        is_repeatable: whether the same command line finds this run again, instead of starting another.
     """
 
     session: Session
@@ -61,14 +58,15 @@ class Follower:
     execution: Execution[Any]
     interrupts: Interrupts
     display: Display
-    target: str
+    hints: Hints
     answers: Answers | None = None
     wait: bool = True
+    is_repeatable: bool = False
     _terminal: Terminal = field(default_factory=Terminal, init=False)
     _screen_lock: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
     _log_number: int = field(default=0, init=False)
-    _running: dict[str, StepRecord] = field(default_factory=dict, init=False)
+    _running: RunningSteps = field(default_factory=RunningSteps, init=False)
     _unanswered_ids: set[str] = field(default_factory=set, init=False)
 
     async def to_end(self) -> RunStatus:
@@ -126,21 +124,10 @@ class Follower:
         """Trigger a refresh of the display on each event of the run."""
         with suppress(OSProtocolError):
             async for event in self.execution.events(after=self.execution.snapshot.event):
-                self._track_running_steps(event)
+                self._running.apply(event)
                 if self.interrupts.is_asking and event.type == "run.cancelling":
                     self._hold_steps(False)  # somebody else has cancelled it, and its cleanup may start child runs
                 self._wakeup.set()
-
-    def _track_running_steps(self, event: Event) -> None:
-        """Update the set of long-running steps from an event."""
-        if event.type == STEPS_RUNNING:
-            for step in event.data["steps"]:
-                fields = {**step, "kind": "step", "status": "running", "attempts": step["attempt"]}
-                self._running[step["key"]] = load(StepRecord, fields)
-        elif event.type in STEPS_OVER:
-            self._running.clear()
-        elif event.key is not None:
-            self._running.pop(event.key, None)
 
     async def _refresh_loop(self) -> None:
         """Refresh the display until this command can do nothing more for the run.
@@ -170,7 +157,7 @@ class Follower:
                 for line in lines:
                     self.display.log(line)
                 self._log_number = lines[-1].number
-            self.display.show(self.execution.snapshot, list(self._running.values()))
+            self.display.show(self.execution.snapshot, self._running.steps)
         self.interrupts.last_words = f"; run {self.execution.id} {self._continue_hint}"
 
     async def _print_awaited_messages(self) -> None:
@@ -178,28 +165,14 @@ class Follower:
         for wait in self.execution.waiting_on:
             if wait.kind == "message" and wait.request_id is not None and wait.request_id not in self._unanswered_ids:
                 self._unanswered_ids.add(wait.request_id)
-                if (wait.prompt or "").endswith(calls.SUFFIX):
-                    continue  # programs make calls; the status line shows the wait
-                arguments = f"send {wait.prompt} VALUE --key {system.quote(wait.key or '')}"
-                async with self._screen_lock:
-                    self.display.hide()
-                    run_id = wait.run_id or self.execution.id
-                    say(
-                        f"run {run_id} is waiting for message {wait.prompt!r}; send it with: {self._command(arguments)}"
-                    )
+                if hint := self.hints.awaited_message(self.execution.snapshot, wait):
+                    async with self._screen_lock:
+                        self.display.hide()
+                        say(hint)
 
     @property
     def _continue_hint(self) -> str:
-        """How to continue the run without this command, starting with resuming it if it is paused."""
-        if self.session.is_remote:
-            return f"continues on the server; see it with: {self._command(f'show {self.execution.id}')}"
-        paused = [wait.run_id or self.execution.id for wait in self.execution.waiting_on if wait.kind == "paused"]
-        arguments = [f"resume {run_id}" for run_id in paused] + [f"worker {system.quote(self.target)}"]
-        return f"continues with: {'  and then: '.join(self._command(one) for one in arguments)}"
-
-    def _command(self, arguments: str) -> str:
-        """Return a command line that uses the same database."""
-        return f"osp {f'--db {system.quote(self.session.shown)} ' if self.session.url else ''}{arguments}"
+        return self.hints.continuation(self.execution.snapshot)
 
     # ------------------------------------------------------------------ answers
 
@@ -210,33 +183,16 @@ class Follower:
                 request = await self.answers.answer(request)
             except CommandError as error:
                 raise CommandError(f"{error}; run {self.execution.id} is still waiting, answer with: "
-                                   f"{self._how_to_answer(request)}", error.code) from None  # fmt: skip
+                                   f"{self.hints.answer(request)}", error.code) from None  # fmt: skip
         if request.status != "open":
             return
         async with self._screen_lock:
             self.display.hide()
             if self.session.interactive and await self._prompt_user(request):
                 return
-            say(
-                f"run {request.run_id} is waiting for {request.kind} {short(request.prompt)!r}; "
-                f"answer with: {self._how_to_answer(request)}"
-            )
+            say(self.hints.open_request(request))
         self._unanswered_ids.add(request.id)
         self._wakeup.set()
-
-    def _how_to_answer(self, request: Request) -> str:
-        if request.kind == "approval":
-            by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
-            return self._command(f"approve {request.id}{by}") + f"  (or: reject {request.id}{by})"
-        if is_interrupt(request):
-            by = " --by NAME" if request.approvers else ""
-            other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
-            return self._command(f"approve {request.id}{by}") + f"  (True; for False: reject {request.id}{by}{other})"
-        if is_about_rejection(request.kind, request.payload):
-            return self._command(f"cancel {request.run_id}") + f"  (to continue anyway: respond {request.id} retry)"
-        if is_about_undo(request.kind, request.payload):
-            return self._command(f"respond {request.id} retry") + f"  (or skip; first see: show {request.id})"
-        return self._command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")
 
     async def _prompt_user(self, request: Request) -> bool:
         """Prompt the user for an answer. Return False if the user cannot or will not give one."""
@@ -256,7 +212,7 @@ class Follower:
             say(f"  {clean(error)}")
             return isinstance(error, RequestClosedError | StaleRequestError)
         if answered.status == "open":
-            say(f"  {votes_and_expiry_text(answered)}; others answer with: {self._how_to_answer(answered)}")
+            say(f"  {votes_and_expiry_text(answered)}; others answer with: {self.hints.answer(answered)}")
         return True
 
     async def _close_reason(self, request: Request) -> str:
@@ -297,6 +253,8 @@ class Follower:
         with suppress(OSError):  # the terminal is gone
             self.display.hide()
             say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
+            if self.is_repeatable:
+                say("to continue it here, repeat this command")
         raise DetachedError(self.interrupts.exit_code)
 
     def _hold_steps(self, is_held: bool) -> None:

@@ -1,0 +1,200 @@
+"""`Foreground`: executes one run in this process and shows it until it ends, for `osp run` and `osp retry --run`."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._text.status import is_pause
+from osprotocol.cli.exits import ExitCode
+from osprotocol.cli.interactive.answers import Answers
+from osprotocol.cli.interactive.display import Bar, Display, Lines, can_show_bar
+from osprotocol.cli.interactive.follow import DetachedError, Follower
+from osprotocol.cli.interactive.hints import Hints, had_ended, real_now
+from osprotocol.cli.interrupt import Interrupts
+from osprotocol.cli.log_output import BackgroundLogHandler
+from osprotocol.cli.output import clean, say, to_json, write, write_value
+from osprotocol.cli.session import Session
+from osprotocol.client import Client
+from osprotocol.errors import OSProtocolError
+from osprotocol.execution import Execution
+from osprotocol.protocol.run import RunStatus
+from osprotocol.workflow import Workflow
+
+_EXIT_CODE_BY_STATUS = {
+    RunStatus.COMPLETED: ExitCode.SUCCESS,
+    RunStatus.FAILED: ExitCode.FAILED,
+    RunStatus.CANCELLED: ExitCode.CANCELLED,
+}
+
+Begin = Callable[[Client], Awaitable[Execution[Any]]]
+"""Starts, retries or finds the run."""
+
+
+@dataclass(frozen=True)
+class Foreground:
+    """One command that follows a run. Without a server, its process is a worker meanwhile.
+
+    Attributes:
+        target: from which the workflow was imported.
+        queues: those that the worker serves; None for the default queue.
+        answers: answers from a file.
+        wait: whether to keep following while the run waits for an answer from elsewhere.
+        quiet: whether to hide progress, log lines and hints.
+        is_repeatable: whether the same command line finds this run again, instead of starting another.
+    """
+
+    session: Session
+    target: str
+    workflow: Workflow[..., Any]
+    queues: frozenset[str] | None = None
+    answers: Answers | None = None
+    wait: bool = True
+    quiet: bool = False
+    is_repeatable: bool = False
+
+    async def follow(self, begin: Begin, *, replaces: str | None = None) -> int:
+        """Begin a run, follow it, print its result, and return the exit code.
+
+        Args:
+            begin: starts, retries or finds the run.
+            replaces: the id of a run that is being cancelled. Its cleanup ends before the new run begins.
+        """
+        display = self._display()
+        queues = self.queues if self._is_worker else None
+        connecting = self.session.connect(worker=self._is_worker, create=True, purpose="one-off", queues=queues)
+        with (
+            Interrupts(may_ask=self.session.interactive) as interrupts,
+            BackgroundLogHandler() as background_log,
+            display.opened(),
+        ):
+            async with connecting as client:
+                follower_of = partial(self._follower, client, interrupts, display, background_log)
+                if replaces is not None:
+                    follower = follower_of(await client.get(replaces, self.workflow))
+                    if (code := await self._await_cancellation(follower)) is not None:
+                        return code
+                began_at = real_now()
+                follower = follower_of(await begin(client))
+                if had_ended(follower.execution.snapshot, began_at):
+                    return await self._repeat_outcome(follower)
+                await self._report_obstacles(client, follower.execution)
+                return await self._follow_to_end(follower)
+
+    @property
+    def _is_worker(self) -> bool:
+        return not self.session.is_remote
+
+    @property
+    def _is_silent(self) -> bool:
+        return self.quiet or self.session.json
+
+    def _display(self) -> Display:
+        if self._is_silent:
+            return Display()
+        return Bar() if self.session.interactive and can_show_bar() else Lines()
+
+    def _follower(
+        self,
+        client: Client,
+        interrupts: Interrupts,
+        display: Display,
+        background_log: BackgroundLogHandler,
+        execution: Execution[Any],
+    ) -> Follower:
+        background_log.follow(execution.id)
+        session = self.session
+        hints = Hints(session.command_prefix, self.target, session.is_remote)
+        is_repeatable = self.is_repeatable and not self._is_silent
+        return Follower(session, client, execution, interrupts, display, hints, self.answers, self.wait, is_repeatable)
+
+    async def _await_cancellation(self, follower: Follower) -> int | None:
+        """Follow the replaced run to its end. Return an exit code if the new run must not begin after all."""
+        try:
+            status = await follower.to_end()
+        except DetachedError as detached:
+            return detached.exit_code
+        await follower.wait_for_child_rollbacks()
+        if follower.interrupts.came.is_set():
+            return follower.interrupts.exit_code
+        if status is RunStatus.CANCELLED:
+            return None
+        say(f"run {follower.execution.id} has ended without being cancelled, so no new run was started")
+        return await self._print_outcome(follower.execution)
+
+    async def _repeat_outcome(self, follower: Follower) -> int:
+        """Print the outcome of a run that had ended before this command, without its old log."""
+        execution = follower.execution
+        is_quiet_success = self.quiet and execution.status is RunStatus.COMPLETED
+        if not self.session.json and not is_quiet_success:
+            say(follower.hints.ended_earlier(execution.snapshot))
+        code = await self._print_outcome(execution)
+        if self._is_worker:
+            await follower.wait_for_child_rollbacks()
+        return code
+
+    async def _follow_to_end(self, follower: Follower) -> int:
+        execution = follower.execution
+        try:
+            status = await follower.to_end()
+        except DetachedError as detached:
+            if self.session.json:
+                write(to_json(execution.snapshot))
+            return detached.exit_code
+        if status is RunStatus.FAILED and not self._is_silent:
+            say(follower.hints.failure(execution.snapshot))
+        code = await self._print_outcome(execution)
+        if self._is_worker:
+            await follower.wait_for_child_rollbacks()
+        return code
+
+    async def _report_obstacles(self, client: Client, execution: Execution[Any]) -> None:
+        """Print why the run may not begin, and what else this process executes."""
+        if self._is_silent:
+            return
+        run = execution.snapshot
+        if self._is_worker:
+            await _report_other_runs(client, execution)
+            queue = run.queue or self.workflow.queue
+            if queue not in (self.queues or (DEFAULT_QUEUE,)):
+                say(f"run {run.id} is for the workers of queue {queue!r}; to execute it here, add --queue {queue}")
+        # If this process is a worker, only a pause is worth a notice.
+        if run.stuck and (not self._is_worker or is_pause(run.stuck)):
+            say(f"run {run.id} is waiting: {clean(run.stuck)}")
+
+    async def _print_outcome(self, execution: Execution[Any]) -> int:
+        """Print the result or the error of an ended run, and return the exit code."""
+        result, error = None, None
+        try:
+            result = json.loads(self.workflow.output.dump(await execution.result)[0])
+        except OSProtocolError as caught:
+            error = caught
+        if self.session.json:
+            write(to_json({**execution.snapshot.to_wire(), "result": result}))
+        elif error is not None:
+            say(f"osp: {clean(error)}")
+            for note in getattr(error, "__notes__", ()):
+                say(f"  {clean(note)}")
+        elif result is not None:
+            write_value(result)
+        return _EXIT_CODE_BY_STATUS[execution.status]
+
+
+async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:
+    """Print a notice if this process, a temporary worker, is also executing other unfinished runs."""
+    in_progress = await client.runs(status=[RunStatus.IN_PROGRESS])
+    pid_suffix = f":{os.getpid()}"  # a worker's name is host:process
+    count = sum(
+        1
+        for run in in_progress.items
+        if (run.worker or "").endswith(pid_suffix) and execution.id not in (run.id, run.parent_id)
+    )
+    if count:
+        runs = f"{count}{'+' if in_progress.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
+        advice = "with --key, a repeated command follows its earlier run instead"
+        say(f"also continuing {runs} of this file until run {execution.id} ends; {advice}")

@@ -1,0 +1,100 @@
+"""Asks whether `osp run` is to continue an interrupted run with the same input, before it starts another."""
+
+from __future__ import annotations
+
+from enum import Enum
+from functools import partial
+from typing import Any, NamedTuple
+
+from osprotocol._client.responder import execute
+from osprotocol._definition.parameters import Arguments
+from osprotocol._foundation import limits
+from osprotocol._lifecycle import commands as c
+from osprotocol._text.status import state_text
+from osprotocol.cli.interactive.display import count_text
+from osprotocol.cli.interactive.terminal import Terminal
+from osprotocol.cli.output import clean, duration, say, so_far
+from osprotocol.cli.session import Session, embedded_engine_of
+from osprotocol.client import Client
+from osprotocol.engine import Filter
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.snapshot import RunSnapshot
+from osprotocol.workflow import Workflow
+
+_SEARCHED_STATUSES = (RunStatus.IN_PROGRESS, RunStatus.AWAITING, RunStatus.PENDING)
+_CHOICES = """\
+  c  continue it; its completed steps do not run again
+  r  restart: cancel it, and do all the work again in a new run
+  n  start a new run beside it; both execute"""
+
+
+class Choice(Enum):
+    """What becomes of an interrupted run. The values are the words that choose it."""
+
+    CONTINUE = ("c", "continue", "y", "yes", "")
+    RESTART = ("r", "restart")
+    NEW = ("n", "new", "no")
+
+
+class Interrupted(NamedTuple):
+    """An interrupted run, and what the user has chosen for it."""
+
+    run: RunSnapshot
+    choice: Choice
+
+
+async def ask_about_interrupted(
+    session: Session, workflow: Workflow[..., Any], arguments: Arguments
+) -> Interrupted | None:
+    """Ask what to do with the newest interrupted run that has these arguments; return None if there is none.
+
+    Call it before this process becomes a worker, which would continue the run without asking. For a restart, the run's
+    cancellation is stored here, so that no further step of it begins.
+
+    Raises:
+        EOFError: the user has ended the input without a choice.
+    """
+    async with session.connect(create=True) as client:
+        run = await _find(client, workflow, workflow.parameters.dump(*arguments))
+        if run is None:
+            return None
+        choice = await _ask(run)
+        if choice is Choice.RESTART and not (await client.get(run.id)).status.is_final:
+            # Not `Execution.cancel`, which would wait here for the `before_cancel` of a worker.
+            await execute(embedded_engine_of(client), run.id, c.Cancel(client.person, "replaced by a new run"))
+    return Interrupted(run, choice)
+
+
+async def _find(client: Client, workflow: Workflow[..., Any], data: bytes) -> RunSnapshot | None:
+    """Search the newest page of each status, so that a backlog of waiting runs neither hides one nor takes long."""
+    from osprotocol._engine.views.interrupted_runs import find_interrupted  # the engine is slow to import
+
+    engine = embedded_engine_of(client)
+    unfinished: list[RunSnapshot] = []
+    for status in _SEARCHED_STATUSES:
+        run_filter = Filter(status=(status,), workflow=workflow.name, children=False)
+        unfinished += (await engine.list_runs(run_filter, limits.PAGE_SIZE, None)).items
+    unfinished.sort(key=lambda run: run.created_at, reverse=True)
+    return await engine.readers.read(partial(find_interrupted, unfinished=unfinished, workflow=workflow, data=data))
+
+
+async def _ask(run: RunSnapshot) -> Choice:
+    say(f"Run {run.id} has the same input and was interrupted ({_describe(run)}).\n{_CHOICES}")
+    terminal = Terminal()
+    line = await terminal.ask("Continue it? (c/r/n, Enter for c) ", fresh=True)
+    while line is not None:
+        for choice in Choice:
+            if line.strip().lower() in choice.value:
+                return choice
+        line = await terminal.ask("Type c to continue, r to restart, or n for a new run: ")
+    say("\nno run was started")
+    raise EOFError
+
+
+def _describe(run: RunSnapshot) -> str:
+    """Return what lets a person recognize a run: its age, how far it has got, and its labels and key."""
+    facts = [f"started {duration(so_far(run.created_at))} ago", state_text(run), count_text(run.progress)]
+    facts += [f"{name}={value}" for name, value in run.labels.items()]
+    if run.idempotency_key is not None:
+        facts.append(f"key {run.idempotency_key}")
+    return clean(", ".join(filter(None, facts)))

@@ -1,0 +1,124 @@
+"""`StatusLine`: one line at the end of a terminal's output that makes way for whatever the program prints."""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from typing import Any, TextIO
+
+from osprotocol._foundation import debugger
+from osprotocol._foundation.platform import system
+from osprotocol.cli.output import is_terminal
+
+_ERASE = "\r\x1b[2K"
+_STDERR = 2
+
+
+class StatusLine:
+    """Draws a line on standard error, and erases it before the program writes to the terminal.
+
+    The program's output passes unchanged to the stream that it was meant for. The line sets no mode of the terminal,
+    so a killed process leaves nothing to repair. All methods may be called from any thread.
+    """
+
+    def __init__(self) -> None:
+        self._terminal = sys.stderr
+        self._write = sys.stderr.write
+        self._never_echoes = system.hides_typed_line(_STDERR)
+        self._pid = os.getpid()
+        self._lock = threading.RLock()
+        self._text = ""
+        self._is_drawn = False
+        self._has_open_line = False
+        self._is_lent = False
+
+    @contextmanager
+    def opened(self) -> Iterator[None]:
+        """Observe the standard streams that lead to a terminal, and erase the line at the end.
+
+        The streams are not replaced, because logging handlers and debuggers keep the objects that they have found.
+        """
+        with ExitStack() as stack:
+            for stream in {sys.stdout, sys.stderr}:
+                if is_terminal(stream) and hasattr(stream, "__dict__"):
+                    stack.enter_context(_overridden(stream, "write", partial(self._pass_on, stream, stream.write)))
+                    stack.enter_context(_overridden(stream, "fileno", partial(self._lend, stream.fileno)))
+            stack.callback(self.set, "")
+            yield
+
+    def set(self, text: str) -> None:
+        """Show this text, which must fit into one line. An empty text removes the line."""
+        with self._lock:
+            self._text = text
+            if text:
+                self._draw()
+            else:
+                self._erase()
+
+    def reclaim(self, *, is_line_ended: bool = False) -> None:
+        """Draw again although the program has taken a descriptor, or left a line open that the user has ended."""
+        with self._lock:
+            self._is_lent = False
+            if is_line_ended:
+                self._has_open_line = False
+
+    def _pass_on(self, stream: TextIO, write: Callable[[str], int], text: str) -> int:
+        is_forked = os.getpid() != self._pid  # the lock may have been copied while another thread held it
+        if is_forked or not text or not isinstance(text, str):
+            return write(text)
+        if debugger.is_caller():  # the line is set again when the debugger has continued
+            self.set("")
+            return write(text)
+        with self._lock:
+            self._erase()
+            count = write(text)
+            self._has_open_line = not text.endswith("\n")
+            if self._text and not self._has_open_line:
+                stream.flush()
+                self._draw()
+        return count
+
+    def _lend(self, fileno: Callable[[], int]) -> int:
+        """Make way for code that takes the descriptor, such as `input`: what it writes cannot be observed."""
+        if os.getpid() == self._pid and not debugger.is_caller():
+            with self._lock:
+                self._erase()
+                self._is_lent = True
+        return fileno()
+
+    def _draw(self) -> None:
+        is_prompting = not self._never_echoes and system.hides_typed_line(_STDERR)
+        if is_prompting or system.is_background_job(_STDERR):
+            self._is_drawn = False  # erasing the line would now erase the other program's prompt
+        elif not self._has_open_line and not self._is_lent:
+            self._send(_ERASE + self._text)
+            self._is_drawn = True
+
+    def _erase(self) -> None:
+        if self._is_drawn:
+            self._is_drawn = False
+            self._send(_ERASE)
+
+    def _send(self, text: str) -> None:
+        with suppress(OSError, ValueError):  # the terminal is gone, or the stream is closed
+            self._write(text)
+            self._terminal.flush()
+
+
+@contextmanager
+def _overridden(stream: TextIO, name: str, method: Callable[..., Any]) -> Iterator[None]:
+    """Override a method of one stream object, and restore what it had before."""
+    attributes = vars(stream)
+    before = attributes.get(name)
+    attributes[name] = method
+    try:
+        yield
+    finally:
+        if attributes.get(name) is method:  # otherwise a library has wrapped ours, which must stay
+            del attributes[name]
+            if before is not None:
+                attributes[name] = before
