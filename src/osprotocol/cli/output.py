@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
-from typing import Any, TextIO
+from typing import TYPE_CHECKING, Any, TextIO
 
 from osprotocol._foundation.clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol._foundation.invisible import escape_invisible, replace_invisible
@@ -18,6 +18,9 @@ from osprotocol._foundation.platform import system
 from osprotocol._text.format import duration_parts
 from osprotocol._values.redaction import MASK
 from osprotocol.protocol._wire import Wire
+
+if TYPE_CHECKING:
+    from osprotocol.protocol.large import LargeValue
 
 _SHORT = 60
 _URL_PASSWORD = re.compile(r"""(://[^\s/:?#"<>]{0,200}:)(?!(?:PASSWORD|\*+)@)[^\s/?"<>]+(?=@)""")
@@ -140,6 +143,20 @@ def write_table(titles: Sequence[str], rows: Sequence[Sequence[object]], nothing
     for row in cells:
         table.add_row(*(Text(for_terminal(cell)) for cell in row))
     Console().print(table)
+
+
+def write_facts(facts: dict[str, object], *, name_width: int = 0) -> None:
+    """Print one aligned ``name: value`` line for each fact that is not empty. Names get at least `name_width`."""
+    width = max(name_width, *map(len, facts)) + 2
+    for name, fact in facts.items():
+        if fact not in (None, ""):
+            write(f"{name + ':':<{width}}{clean(fact)}")
+
+
+def report_truncation(id: str, name: str, large: LargeValue | None) -> None:
+    """Print how to get the full value, if only its beginning was shown."""
+    if large is not None:
+        say(f"{name}: the beginning of {large.size:,} bytes; 'osp show {id} --value {name}' prints all of it")
 
 
 def when(moment: datetime | None) -> str:

@@ -13,60 +13,43 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
-from osprotocol._lifecycle.holds import is_about_undo
-from osprotocol._lifecycle.interrupts import is_interrupt
-from osprotocol._text.changes import changes_of, summary
-from osprotocol._text.outlines import UNFINISHED, Outline, count_activities
-from osprotocol._text.status import (
-    awaited,
-    error_line,
-    excluded_from,
-    failed_try,
-    next_try,
-    note_of,
-    starters_text,
-    state_text,
-    vote_word,
-)
-from osprotocol._values.attachments import attachments_in
-from osprotocol._values.json import encode
-from osprotocol._values.large import WHOLE_BYTES, preview_of
+from osprotocol._text.status import error_line, next_try, state_text
+from osprotocol._values.large import WHOLE_BYTES
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.display import log_text, own_title, progress_text
 from osprotocol.cli.interactive.live_text import LiveText
 from osprotocol.cli.output import (
     clean,
-    duration,
     instant,
     on_terminal,
-    pretty,
     say,
     short,
     so_far,
     to_json,
     when,
     write,
-    write_table,
     write_value,
 )
+from osprotocol.cli.output import write_facts as write_facts  # releases had it here
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
-from osprotocol.cli.started_runs import StartedRuns, read_started_runs
+from osprotocol.cli.show.request import write_request
+from osprotocol.cli.show.run import ShownRun, write_run
+from osprotocol.cli.started_runs import read_started_runs
 from osprotocol.cli.values import moment
 from osprotocol.client import Client, filter_of
 from osprotocol.engine import Engine, Filter
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError
 from osprotocol.execution import Execution
 from osprotocol.protocol._wire import Wire
-from osprotocol.protocol.events import Event, StepRecord
+from osprotocol.protocol.events import Event
 from osprotocol.protocol.large import LargeValue, preview
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
-from osprotocol.protocol.snapshot import RunSnapshot, Waiting
+from osprotocol.protocol.snapshot import RunSnapshot
 
 _POLL_INTERVAL_S = 0.2
 _EXCERPT_CHARACTERS = 48
-_LISTED_CHILDREN = 5
 
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, whole or shortened.")]
 FailureId = Annotated[
@@ -207,10 +190,14 @@ async def show(
             help="Print one value in full: input, result or the key of a step; for a request: answer.",
         ),
     ] = None,
+    everything: Annotated[
+        bool, typer.Option("--all", "-a", help="List all steps and failed items in a terminal too, as in a pipe.")
+    ] = False,
 ) -> None:
     """Show a run or a request.
 
-    For a run: input, steps, open requests and result. For a request: prompt, payload, votes, and the value for --seen.
+    For a run: status, error, failed items, input, open requests, steps and result. A terminal gets a summary of what is
+    long. For a request: prompt, payload, votes, and the value for --seen.
     Of values over 64 KiB (with --json: over 1 MiB), only the beginning is shown; --value prints all of one.
     """
     async with session.connect() as client:
@@ -236,14 +223,8 @@ async def show(
             return
         requests = execution.requests
         started = await read_started_runs(engine, run, steps)
-    _write_run(run, run_input, _children_text(run, steps, started), chapter)
-    _write_open_requests(requests)
-    _write_steps(run, steps, started)
-    if result is not None:
-        write("Result:\n" + pretty(result))
-    large_by_name = {"input": large_input, "result": large, **{step.key: step.large for step in steps}}
-    for name, large_value in large_by_name.items():
-        _report_truncation(run.id, name, large_value)
+    shown = ShownRun(run, run_input, large_input, chapter, requests, steps, started, result, large)
+    write_run(shown, is_brief=on_terminal() and not everything)
 
 
 async def _show_request(session: Session, execution: Execution[Any], request: Request, value: str | None) -> None:
@@ -251,7 +232,7 @@ async def _show_request(session: Session, execution: Execution[Any], request: Re
         found = await _full_answer(execution, request, value)
         write(to_json(found)) if session.json else write_value(found)
     else:
-        write(to_json(request)) if session.json else _write_request(request)
+        write(to_json(request)) if session.json else write_request(request)
 
 
 async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[Any, LargeValue | None]:
@@ -262,34 +243,6 @@ async def _shown_result(session: Session, execution: Execution[Any]) -> tuple[An
     if session.json and large is not None and large.size <= WHOLE_BYTES:
         result = await execution.read_value(large)
     return result, large
-
-
-def _write_open_requests(requests: Sequence[Request]) -> None:
-    for open_request in requests:
-        line = f"  {open_request.id}  {open_request.kind}: {short(open_request.prompt)}"
-        line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(open_request)) else ""
-        line += clean(starters_text(open_request.started_by, ", started by "))
-        line += f"\n  {clean(note_of(open_request))}" if open_request.message else ""
-        if is_about_undo(open_request.kind, open_request.payload):
-            line += f"\n  'osp show {open_request.id}' explains the answers retry and skip"
-        write("Open request:\n" + line)
-
-
-def _write_steps(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> None:
-    if steps:
-        write("Steps:")
-        rows = [_step_row(step, started.outline_by_key.get(step.key)) for step in steps]
-        write_table(("KEY", "KIND", "NAME", "STATUS", "ATTEMPTS", "TOOK", "RESULT"), rows, "")
-    failed_at = run.error and run.error.details.get("position")
-    for step in steps:
-        if step.key == failed_at and step.arguments:
-            write(f"Arguments of {clean(step.name)}:\n" + pretty(step.arguments))
-
-
-def _report_truncation(id: str, name: str, large: LargeValue | None) -> None:
-    """Print how to get the full value, if only its beginning was shown."""
-    if large is not None:
-        say(f"{name}: the beginning of {large.size:,} bytes; 'osp show {id} --value {name}' prints all of it")
 
 
 async def _full_answer(execution: Execution[Any], request: Request, name: str) -> Any:
@@ -331,147 +284,6 @@ async def _full_value(engine: Engine, execution: Execution[Any], name: str) -> A
             raise CommandError(f"--value: run {execution.id} has no value {name!r}; {advice}")
         value, large = step.result, step.large
     return value if large is None else await execution.read_value(large)
-
-
-def _step_status(step: StepRecord, run: Outline | None) -> str:
-    """Return the status of a step, or what the run that it started is doing."""
-    if run is not None:
-        return run.activity
-    if step.kind == "undo" and not step.attempts:
-        return "skipped"
-    return UNFINISHED if step.kind == "child" and step.status == "running" else step.status
-
-
-def _children_text(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> str:
-    """Return the ids of a run's children. If they are many, a person gets counts instead."""
-    if len(started.child_ids) <= _LISTED_CHILDREN or not on_terminal():
-        return ", ".join(started.child_ids)
-    children = (step for step in steps if step.kind == "child")
-    counts = count_activities(_step_status(step, started.outline_by_key.get(step.key)) for step in children)
-    summary = ", ".join(f"{number:,} {activity}" for activity, number in counts.items())
-    advice = f"see 'osp list --parent {run.id}'"
-    return f"{summary}; {advice}" if summary else advice
-
-
-def _step_row(step: StepRecord, run: Outline | None) -> tuple[object, ...]:
-    took = ""
-    if step.started_at is not None and (step.ended_at is not None or step.status == "running"):
-        took = duration(step.ended_at - step.started_at if step.ended_at else so_far(step.started_at))
-    outcome = f"{step.error.type}: {step.error.message}" if step.error else (
-        "" if step.result is None else (step.result if isinstance(step.result, str) else to_json(step.result))
-    )  # fmt: skip
-    if step.progress is not None:
-        outcome = progress_text(step.progress).strip()
-    title = step.title if run is None else run.title
-    name = f"{step.name}: {title}" if title else step.name
-    return step.key, step.kind, name, _step_status(step, run), step.attempts, took, short(outcome)
-
-
-def _write_run(run: RunSnapshot, value: Any, children: str, chapter: str | None) -> None:
-    origin = f"{run.origin.kind} of {run.origin.run_id}" if run.origin else None
-    if run.origin and run.origin.after_step:
-        origin = f"{origin} after {run.origin.after_step}"
-    write_facts(
-        {
-            "Run": run.id,
-            "Title": own_title(run),
-            "Workflow": run.workflow + (f" (version {run.version})" if run.version else ""),
-            "Status": state_text(run),
-            "Waits for": "; ".join(filter(None, map(_wait_text, run.waiting_on))),
-            "Starts": instant(run.start_at) if run.start_at else None,
-            "Stuck": run.stuck,
-            "Retrying": run.retrying and failed_try(run.retrying),
-            "Next try": run.retrying and instant(run.retrying.next_at),
-            "Damaged": run.damaged,
-            "Progress": progress_text(run.progress).strip(),
-            "Spent": run.spending,
-            "Chapter": chapter,
-            "Attempt": run.attempt or None,
-            "Input": None if value is None else short(value if isinstance(value, str) else to_json(value), 200),
-            "Labels": ", ".join(f"{name}={text}" for name, text in run.labels.items()),
-            "Key": run.idempotency_key,
-            "Origin": origin,
-            "Continued as": run.successor,
-            "Parent": run.parent_id,
-            "Children": children,
-            "Queue": run.queue,
-            "Worker": run.worker,
-            "Created": instant(run.created_at),
-            "Ended": instant(run.ended_at) if run.ended_at else None,
-            "Cancelled by": run.cancelled_by,
-            "Reason": run.cancel_reason,
-            "Paused": next((wait.prompt or "yes" for wait in run.waiting_on if wait.kind == "paused"), None),
-            "Error": short(f"{run.error.type}: {run.error.message}", limits.ERROR_CHARACTERS) if run.error else None,
-        }
-    )
-    if run.error and run.error.traceback:
-        write(clean(run.error.traceback, lines=True))
-
-
-def _wait_text(wait: Waiting) -> str | None:
-    """Describe a wait for a message or for a slot. Return None for other waits."""
-    if wait.kind == "message":
-        return f"{awaited(wait)}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
-    return awaited(wait) if wait.kind == "place" else None
-
-
-def _write_request(request: Request) -> None:
-    answer = request.answer if request.large is None else preview_of(encode(request.answer).encode())
-    write_facts(
-        {
-            "Request": request.id,
-            "Run": request.run_id,
-            "Workflow": request.workflow,
-            "Kind": request.kind,
-            "Status": request.status,
-            "Prompt": request.prompt,
-            "Changed": summary(changes_of(request), most=20),
-            "Started by": starters_text(request.started_by),
-            "Approvers": ", ".join(request.approvers),
-            "Not by": ", ".join(excluded_from(request)),
-            "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
-            if request.escalates_at
-            else None,
-            "Needed": request.required_approvals if request.kind == "approval" else None,
-            "Channels": ", ".join(request.channels),
-            "Asked": instant(request.opened_at),
-            "Expires": instant(request.expires_at) if request.expires_at else None,
-            "Closed": instant(request.closed_at) if request.closed_at else None,
-            "Seen": request.seen,
-            "Schema": to_json(request.schema_) if request.schema_ else None,
-            "Choices": "approve (True), reject (False), respond" if is_interrupt(request) else None,
-            "Note": request.message,
-            "Answer": None if request.answer is None else to_json(answer),
-        }
-    )
-    _write_who_answered(request)
-    if request.payload is not None:
-        write("Payload:\n" + pretty(request.payload))
-    if attachments_in(request.payload):
-        write(f"'osp download {request.id}' saves the files")
-    if request.original is not None:
-        write("Before it was changed:\n" + pretty(request.original))
-    _report_truncation(request.id, "answer", request.large)
-
-
-def _write_who_answered(request: Request) -> None:
-    for response in request.responses:
-        vote = vote_word(response)
-        vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
-        write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
-    for handed in request.delegations:
-        text = f"{handed.by} asked {handed.to} to answer"
-        if handed.reassigned:
-            text = f"reassigned from {handed.by} to {handed.to}"
-        write(clean(f"{text} {handed.reason or ''}".rstrip()))
-
-
-def write_facts(facts: dict[str, object]) -> None:
-    """Print one aligned ``name: value`` line for each fact that is not empty."""
-    width = max(len(name) for name in facts) + 2
-    for name, fact in facts.items():
-        if fact not in (None, ""):
-            write(f"{name + ':':<{width}}{clean(fact)}")
 
 
 @command("logs")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,11 +18,13 @@ from osprotocol._values.schemas.reader import Schema, plain_schema
 from osprotocol.cli.interactive.changes import ask_changes
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import Exact, clean, pretty, say, short, when
+from osprotocol.cli.record_tables import has_records, lines_with_tables, width_of
 from osprotocol.cli.values import typed_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
 _MAX_PAYLOAD_LINES = 40
+_MARGIN = "  | "
 _MAX_CHANGES = 10
 _YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
 _BOOLEANS = {"true": True, "false": False}
@@ -191,10 +194,28 @@ def _article(kind: str) -> str:
 
 
 def show_payload(payload: Any, request_id: str) -> None:
-    """Print a request's payload, indented and truncated."""
+    """Print a request's payload, indented. One with a list of records is printed whole, and others are truncated."""
     if payload is None:
         return
-    has_files, payload = bool(attachments_in(payload)), described(payload)
+    readable = described(payload)
+    if has_records(readable):
+        lines = lines_with_tables(readable, width_of(sys.stderr) - len(_MARGIN))
+    else:
+        lines = _truncated(_plain_lines(readable), request_id)
+    for line in lines:
+        say(Exact(_MARGIN + line))
+    if attachments_in(payload):
+        say(f"  'osp download {request_id}' saves the files")
+
+
+def _truncated(lines: list[str], request_id: str) -> list[str]:
+    omitted = len(lines) - _MAX_PAYLOAD_LINES
+    if omitted <= 0:
+        return lines
+    return [*lines[:_MAX_PAYLOAD_LINES], f"... {omitted} more lines; 'osp show {request_id}' prints all"]
+
+
+def _plain_lines(payload: Any) -> list[str]:
     parts = payload.items() if isinstance(payload, dict) else [("", payload)]
     lines: list[str] = []
     for name, value in parts:
@@ -204,12 +225,7 @@ def show_payload(payload: Any, request_id: str) -> None:
         else:
             lines += [f"{clean(name)}:"] if name else []
             lines += [f"  {line}" for line in text]
-    for line in lines[:_MAX_PAYLOAD_LINES]:
-        say(Exact(f"  | {line}"))
-    if len(lines) > _MAX_PAYLOAD_LINES:
-        say(f"  | ... {len(lines) - _MAX_PAYLOAD_LINES} more lines; 'osp show {request_id}' prints all")
-    if has_files:
-        say(f"  'osp download {request_id}' saves the files")
+    return lines
 
 
 async def _ask_approval(terminal: Terminal, request: Request) -> Request:

@@ -1,0 +1,110 @@
+"""Lays out a payload that has lists of records, for a person who must see all of it before approving.
+
+Nothing is cut, and different values never look the same: a text is quoted unless it can only be read as itself, and
+only a missing field is blank. Records that do not fit side by side are listed field by field.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import unicodedata
+from typing import Any, TextIO
+
+from osprotocol._foundation.invisible import has_invisible
+from osprotocol.cli.output import is_terminal, to_json
+
+_GAP = "  "
+_INDENT = "  "
+_PIPE_WIDTH = 200
+_LOOKS_LIKE_SYNTAX = re.compile(r'\A["\[{ ]|\A- | \Z|  ')
+"""Matches a text that could be taken for JSON, for the start of a record, or for the gap between two columns."""
+_RIGHT_TO_LEFT = ("R", "AL", "AN")
+
+
+def has_records(value: Any) -> bool:
+    """Return whether a JSON value is a list of records, or has one in a field at any depth."""
+    if isinstance(value, dict):
+        return any(map(has_records, value.values()))
+    return isinstance(value, list) and any(value) and all(isinstance(item, dict) for item in value)
+
+
+def width_of(stream: TextIO | None) -> int:
+    """Return how many columns a table on a stream may take."""
+    if not is_terminal(stream):
+        return _PIPE_WIDTH
+    from rich.console import Console
+
+    return Console(file=stream).width
+
+
+def lines_with_tables(value: dict[str, Any] | list[dict[str, Any]], width: int) -> list[str]:
+    """Return the lines of an object or a list of records. No line of a table is wider than `width`."""
+    if isinstance(value, dict):
+        return [line for name, field in value.items() for line in _field_lines(name, field, width)]
+    count = f"({len(value):,} {'record' if len(value) == 1 else 'records'})"
+    return [*(_table(value, width) or _listed(value, width)), count]
+
+
+def _field_lines(name: str, value: Any, width: int) -> list[str]:
+    label = to_json(name) if ":" in name else _cell(name)
+    if has_records(value):
+        below = lines_with_tables(value, width - len(_INDENT))
+    elif isinstance(value, str) and "\n" in value:
+        below = [to_json(line) for line in value.splitlines(keepends=True)]
+    else:
+        return [f"{label}: {_cell(value)}"]
+    return [f"{label}:", *(_INDENT + line for line in below)]
+
+
+def _listed(records: list[dict[str, Any]], width: int) -> list[str]:
+    """Return the records one below the other, with a line for each field."""
+    lines: list[str] = []
+    for record in records:
+        first, *others = lines_with_tables(record, width - len(_INDENT)) or ["{}"]
+        lines += [f"- {first}", *(_INDENT + line for line in others)]
+    return lines
+
+
+def _table(records: list[dict[str, Any]], width: int) -> list[str] | None:
+    """Return a table with a column for each key of any record; None if it would not show them faithfully."""
+    from rich.cells import cell_len
+
+    if not all(records):
+        return None  # an empty record would be a blank line
+    names = list(dict.fromkeys(name for record in records for name in record))
+    if len(names) * len(_GAP) > width:
+        return None  # records with keys of their own would need a cell for each pair
+    rows = [[_cell(name) for name in names]]
+    rows += [[_cell(record[name]) if name in record else "" for name in names] for record in records]
+    widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
+    is_too_wide = sum(widths) + len(_GAP) * (len(names) - 1) > width
+    if is_too_wide or any(_may_reorder(cell) for row in rows for cell in row):
+        return None
+    rows.insert(1, ["-" * column_width for column_width in widths])
+
+    def padded(cell: str, column_width: int) -> str:
+        return cell + " " * (column_width - cell_len(cell))
+
+    return [_GAP.join(map(padded, row, widths)).rstrip(" ") for row in rows]
+
+
+def _may_reorder(cell: str) -> bool:
+    """Return whether a text is written from right to left, so that a terminal may swap it with the next cells."""
+    return not cell.isascii() and any(unicodedata.bidirectional(character) in _RIGHT_TO_LEFT for character in cell)
+
+
+def _cell(value: Any) -> str:
+    """Return a value in one line: as JSON, except for a text that needs no quotes."""
+    return value if isinstance(value, str) and _is_plain(value) else to_json(value)
+
+
+def _is_plain(text: str) -> bool:
+    is_visible = bool(text) and text.isprintable() and not has_invisible(text)
+    if not is_visible or _LOOKS_LIKE_SYNTAX.search(text):
+        return False
+    try:
+        json.loads(text, parse_int=str)  # Python refuses to convert very long numbers
+    except ValueError:
+        return True
+    return False

@@ -1,0 +1,76 @@
+"""What `osp show` prints of a request."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from osprotocol._lifecycle.interrupts import is_interrupt
+from osprotocol._text.changes import changes_of, summary
+from osprotocol._text.status import excluded_from, starters_text, vote_word
+from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.json import encode
+from osprotocol._values.large import preview_of
+from osprotocol.cli.output import Exact, clean, instant, pretty, report_truncation, to_json, write, write_facts
+from osprotocol.cli.record_tables import has_records, lines_with_tables, width_of
+from osprotocol.protocol.request import Request
+
+
+def write_request(request: Request) -> None:
+    """Print the facts, the votes and the whole payload of a request."""
+    answer = request.answer if request.large is None else preview_of(encode(request.answer).encode())
+    write_facts(
+        {
+            "Request": request.id,
+            "Run": request.run_id,
+            "Workflow": request.workflow,
+            "Kind": request.kind,
+            "Status": request.status,
+            "Prompt": request.prompt,
+            "Changed": summary(changes_of(request), most=20),
+            "Started by": starters_text(request.started_by),
+            "Approvers": ", ".join(request.approvers),
+            "Not by": ", ".join(excluded_from(request)),
+            "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
+            if request.escalates_at
+            else None,
+            "Needed": request.required_approvals if request.kind == "approval" else None,
+            "Channels": ", ".join(request.channels),
+            "Asked": instant(request.opened_at),
+            "Expires": instant(request.expires_at) if request.expires_at else None,
+            "Closed": instant(request.closed_at) if request.closed_at else None,
+            "Seen": request.seen,
+            "Schema": to_json(request.schema_) if request.schema_ else None,
+            "Choices": "approve (True), reject (False), respond" if is_interrupt(request) else None,
+            "Note": request.message,
+            "Answer": None if request.answer is None else to_json(answer),
+        }
+    )
+    _write_who_answered(request)
+    if request.payload is not None:
+        _write_payload("Payload:", request.payload)
+    if attachments_in(request.payload):
+        write(f"'osp download {request.id}' saves the files")
+    if request.original is not None:
+        _write_payload("Before it was changed:", request.original)
+    report_truncation(request.id, "answer", request.large)
+
+
+def _write_who_answered(request: Request) -> None:
+    for response in request.responses:
+        vote = vote_word(response)
+        vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
+        write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
+    for handed in request.delegations:
+        text = f"{handed.by} asked {handed.to} to answer"
+        if handed.reassigned:
+            text = f"reassigned from {handed.by} to {handed.to}"
+        write(clean(f"{text} {handed.reason or ''}".rstrip()))
+
+
+def _write_payload(heading: str, payload: Any) -> None:
+    readable = described(payload)
+    if has_records(readable):
+        write(Exact("\n".join([heading, *lines_with_tables(readable, width_of(sys.stdout))])))
+    else:
+        write(f"{heading}\n{pretty(payload)}")

@@ -1,0 +1,198 @@
+"""What `osp show` prints of a run: first how it stands, then the details. A brief form fits a screen or two."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from osprotocol._foundation import limits
+from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._text.changes import changes_of, summary
+from osprotocol._text.outlines import count_activities
+from osprotocol._text.status import awaited, failed_try, note_of, starters_text, state_text
+from osprotocol.cli.interactive.display import own_title, progress_text
+from osprotocol.cli.output import (
+    clean,
+    for_terminal,
+    instant,
+    on_terminal,
+    pretty,
+    report_truncation,
+    short,
+    to_json,
+    write,
+    write_facts,
+)
+from osprotocol.cli.show.failed_items import write_failed_items
+from osprotocol.cli.show.steps import status_of, write_steps
+from osprotocol.cli.started_runs import StartedRuns
+from osprotocol.protocol.events import StepRecord
+from osprotocol.protocol.large import LargeValue
+from osprotocol.protocol.request import Request
+from osprotocol.protocol.snapshot import RunSnapshot, Waiting
+
+_NAME_WIDTH = len("Continued as")
+_INPUT_CHARACTERS = 200
+_LISTED_CHILDREN = 5
+_BRIEF_WAITS = 5
+_WHOLE_LINES, _WHOLE_CHARACTERS = 20, 2_400
+"""A brief form has all of a text up to this size, which is enough for the usual traceback of a step."""
+_END_LINES, _END_CHARACTERS = 8, 1_000
+"""How much it has of each end of a longer text."""
+
+
+class ShownRun(NamedTuple):
+    """A run with all that `osp show` has read about it.
+
+    Attributes:
+        input: that of the current chapter. With `large_input`, it may be only a preview.
+        chapter: a description of the current chapter; None for the first.
+        requests: the open ones.
+        result: None unless the run has completed. With `large_result`, it is only a preview.
+    """
+
+    run: RunSnapshot
+    input: Any
+    large_input: LargeValue | None
+    chapter: str | None
+    requests: Sequence[Request]
+    steps: Sequence[StepRecord]
+    started: StartedRuns
+    result: Any
+    large_result: LargeValue | None
+
+
+def write_run(shown: ShownRun, *, is_brief: bool) -> None:
+    """Print a run. If it `is_brief`, what is long is summed up or cut, with the command that prints all of it."""
+    run = shown.run
+    write_facts(_state_facts(run, is_brief=is_brief), name_width=_NAME_WIDTH)
+    write_failed_items(run, shown.steps, is_brief=is_brief)
+    write_facts(_other_facts(shown), name_width=_NAME_WIDTH)
+    _write_cause(run, shown.steps, is_brief=is_brief)
+    _write_open_requests(run, shown.requests, is_brief=is_brief)
+    listed_steps = write_steps(run.id, shown.steps, shown.started.outline_by_key, is_brief=is_brief)
+    if shown.result is not None:
+        write("Result:")
+        _write_text(pretty(shown.result), f"osp show {run.id} --value result", is_brief=is_brief)
+    report_truncation(run.id, "input", shown.large_input)
+    report_truncation(run.id, "result", shown.large_result)
+    for step in listed_steps:
+        report_truncation(run.id, step.key, step.large)
+
+
+def _state_facts(run: RunSnapshot, *, is_brief: bool) -> dict[str, object]:
+    return {
+        "Run": run.id,
+        "Title": own_title(run),
+        "Workflow": run.workflow + (f" (version {run.version})" if run.version else ""),
+        "Status": state_text(run),
+        "Error": short(f"{run.error.type}: {run.error.message}", limits.ERROR_CHARACTERS) if run.error else None,
+        "Waits for": _waits_text(run, is_brief=is_brief),
+        "Starts": instant(run.start_at) if run.start_at else None,
+        "Stuck": run.stuck,
+        "Retrying": run.retrying and failed_try(run.retrying),
+        "Next try": run.retrying and instant(run.retrying.next_at),
+        "Damaged": run.damaged,
+        "Cancelled by": run.cancelled_by,
+        "Reason": run.cancel_reason,
+        "Paused": next((wait.prompt or "yes" for wait in run.waiting_on if wait.kind == "paused"), None),
+        "Progress": progress_text(run.progress).strip(),
+    }
+
+
+def _other_facts(shown: ShownRun) -> dict[str, object]:
+    run = shown.run
+    origin = f"{run.origin.kind} of {run.origin.run_id}" if run.origin else None
+    if run.origin and run.origin.after_step:
+        origin = f"{origin} after {run.origin.after_step}"
+    return {
+        "Spent": run.spending,
+        "Chapter": shown.chapter,
+        "Attempt": run.attempt or None,
+        "Input": _input_text(shown),
+        "Labels": ", ".join(f"{name}={text}" for name, text in run.labels.items()),
+        "Key": run.idempotency_key,
+        "Origin": origin,
+        "Continued as": run.successor,
+        "Parent": run.parent_id,
+        "Children": _children_text(run, shown.steps, shown.started),
+        "Queue": run.queue,
+        "Worker": run.worker,
+        "Created": instant(run.created_at),
+        "Ended": instant(run.ended_at) if run.ended_at else None,
+    }
+
+
+def _input_text(shown: ShownRun) -> str | None:
+    if shown.input is None:
+        return None
+    text = shown.input if isinstance(shown.input, str) else to_json(shown.input)
+    beginning = short(text, _INPUT_CHARACTERS)
+    needs_advice = len(text) > _INPUT_CHARACTERS and shown.large_input is None and on_terminal()
+    return f"{beginning} ('osp show {shown.run.id} --value input' prints all)" if needs_advice else beginning
+
+
+def _waits_text(run: RunSnapshot, *, is_brief: bool) -> str:
+    waits = list(filter(None, map(_wait_text, run.waiting_on)))
+    if is_brief and len(waits) > _BRIEF_WAITS:
+        waits[_BRIEF_WAITS:] = [f"and {len(waits) - _BRIEF_WAITS:,} more, which 'osp show {run.id} --all' lists"]
+    return "; ".join(waits)
+
+
+def _wait_text(wait: Waiting) -> str | None:
+    """Describe a wait for a message or for a slot. Return None for other waits."""
+    if wait.kind == "message":
+        return f"{awaited(wait)}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
+    return awaited(wait) if wait.kind == "place" else None
+
+
+def _children_text(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> str:
+    """Return the ids of a run's children. If they are many, a person gets counts instead."""
+    if len(started.child_ids) <= _LISTED_CHILDREN or not on_terminal():
+        return ", ".join(started.child_ids)
+    children = (step for step in steps if step.kind == "child")
+    counts = count_activities(status_of(step, started.outline_by_key.get(step.key)) for step in children)
+    counts_text = ", ".join(f"{number:,} {activity}" for activity, number in counts.items())
+    advice = f"see 'osp list --parent {run.id}'"
+    return f"{counts_text}; {advice}" if counts_text else advice
+
+
+def _write_cause(run: RunSnapshot, steps: Sequence[StepRecord], *, is_brief: bool) -> None:
+    """Print the traceback of a run's error, and the arguments of the step that caused it."""
+    if run.error is None:
+        return
+    command = f"osp show {run.id} --all"
+    if run.error.traceback:
+        _write_text(clean(run.error.traceback, lines=True), command, is_brief=is_brief)
+    for step in steps:
+        if step.key == run.error.details.get("position") and step.arguments:
+            write(f"Arguments of {clean(step.name)}:")
+            _write_text(pretty(step.arguments), command, is_brief=is_brief)
+
+
+def _write_text(text: str, command: str, *, is_brief: bool) -> None:
+    """Print a text. If it `is_brief`, a long one loses its middle, which `command` prints."""
+    text = for_terminal(text)  # half a URL would keep its password
+    lines = text.split("\n")
+    is_long = len(lines) > _WHOLE_LINES or len(text) > _WHOLE_CHARACTERS
+    if not (is_brief and is_long):
+        write(text)
+        return
+    # Both ends matter: a traceback begins with the cause, and ends with the workflow's own line.
+    head = "\n".join(lines[:_END_LINES])[:_END_CHARACTERS]
+    tail = "\n".join(text[len(head) :].split("\n")[-_END_LINES:])[-_END_CHARACTERS:]
+    write(f"{head}\n… '{command}' prints all\n{tail}")
+
+
+def _write_open_requests(run: RunSnapshot, requests: Sequence[Request], *, is_brief: bool) -> None:
+    listed = requests[:_BRIEF_WAITS] if is_brief else requests
+    for request in listed:
+        line = f"  {request.id}  {request.kind}: {short(request.prompt)}"
+        line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(request)) else ""
+        line += clean(starters_text(request.started_by, ", started by "))
+        line += f"\n  {clean(note_of(request))}" if request.message else ""
+        if is_about_undo(request.kind, request.payload):
+            line += f"\n  'osp show {request.id}' explains the answers retry and skip"
+        write("Open request:\n" + line)
+    if len(listed) < len(requests):
+        write(f"and {len(requests) - len(listed):,} more open requests; 'osp show {run.id} --all' lists them")
