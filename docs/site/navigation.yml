@@ -11,6 +11,7 @@
 - Guides:
     - Approvals and inputs: human-in-the-loop.md
     - answering.md
+    - batch-scripts.md
     - retries-and-timeouts.md
     - sagas.md
     - Schedules, concurrency and rate limits: schedules.md

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import signal
+import threading
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import Any, ParamSpec, TypeVar
 
 from osprotocol import _compat
@@ -45,17 +48,27 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     _check_no_loop()
     output = ScriptOutput(workflow)
 
+    # `asyncio.run` handles Ctrl-C only under these conditions. A handler of the script may not stop it at all.
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    stops_on_ctrl_c = is_main_thread and signal.getsignal(signal.SIGINT) is signal.default_int_handler
+
     async def main() -> R:
-        async with client:
-            set_own_run = _watch_earlier_runs(engine_of(client))
-            execution = await created.start_alone()
-            set_own_run(execution.id)
-            try:
-                async with output.following(client, execution):
-                    return await execution.result
-            finally:
-                if execution.status.is_final:
-                    await _wait_for_child_rollbacks(engine_of(client), execution.id)
+        with ExitStack() as until_closed:
+            async with client:
+                engine = engine_of(client)
+                if stops_on_ctrl_c and engine.name == "embedded":
+                    from osprotocol._engine.signals import noting_ctrl_c
+
+                    until_closed.enter_context(noting_ctrl_c())
+                set_own_run = _watch_earlier_runs(engine)
+                execution = await created.start_alone()
+                set_own_run(execution.id)
+                try:
+                    async with output.following(client, execution):
+                        return await execution.result
+                finally:
+                    if execution.status.is_final:
+                        await _wait_for_child_rollbacks(engine, execution.id)
 
     try:
         with output.opened():

@@ -44,12 +44,12 @@ def _take_terminal() -> None:
 
 
 class OnTerminal:
-    """`osp` whose standard streams are a terminal that the test holds the other end of."""
+    """`osp`, or another `program`, whose standard streams are a terminal that the test holds the other end of."""
 
-    def __init__(self, folder: Path, *words: str) -> None:
+    def __init__(self, folder: Path, *words: str, program: tuple[str, ...] = COMMAND) -> None:
         self._ours, theirs = pty.openpty()
         self.process = subprocess.Popen(
-            [*COMMAND, *words], cwd=folder, env=environment(), stdin=theirs, stdout=theirs, stderr=theirs,
+            [*program, *words], cwd=folder, env=environment(), stdin=theirs, stdout=theirs, stderr=theirs,
             start_new_session=True, preexec_fn=_take_terminal,
         )  # fmt: skip
         os.close(theirs)
@@ -108,11 +108,11 @@ class OnTerminal:
 
 
 class InBackground:
-    """`osp` on pipes, while the test goes on."""
+    """`osp`, or another `program`, on pipes, while the test goes on."""
 
-    def __init__(self, folder: Path, *words: str) -> None:
+    def __init__(self, folder: Path, *words: str, program: tuple[str, ...] = COMMAND) -> None:
         self.process = subprocess.Popen(
-            [*COMMAND, *words], cwd=folder, env=environment(), text=True,
+            [*program, *words], cwd=folder, env=environment(), text=True,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
         )  # fmt: skip
 

@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 import pytest
 from psycopg.conninfo import conninfo_to_dict
+from pydantic import AnyUrl, HttpUrl, PostgresDsn
 from sqlalchemy import URL, make_url
 
 from osprotocol._foundation.urls import is_postgres, path_of, text_of
@@ -157,6 +158,20 @@ def test_a_url_of_libpq_keeps_its_meaning(url):
 @pytest.mark.parametrize("url", ["sqlite+pysqlite:///x.db", "sqlite+aiosqlite:///./a/x.db", "sqlite+pysqlite:////x.db"])
 def test_a_sqlite_url_with_a_driver_means_what_it_does_in_sqlalchemy(url):
     assert path_of(url) == make_url(url).database
+
+
+@pytest.mark.parametrize(
+    ("kind", "url"),
+    [(PostgresDsn, "postgresql+asyncpg://app:p%40ss@a:5,b:6/shop?sslmode=require"), (HttpUrl, "https://runs.example/")],
+)
+def test_a_url_of_pydantic_means_what_its_text_does(kind, url):
+    assert text_of(kind(url)) == url
+
+
+@pytest.mark.parametrize("prefix", ["sqlite://", "sqlite+pysqlite:///"])
+async def test_a_file_in_a_url_of_pydantic_is_not_escaped(prefix, tmp_path):
+    async with connect(AnyUrl(f"{prefix}{tmp_path}/my rüns.db"), worker=False):
+        assert (tmp_path / "my rüns.db").exists()
 
 
 def test_three_slashes_are_absolute_as_text_and_relative_in_a_url_object():

@@ -6,7 +6,8 @@ import asyncio
 import os
 import signal
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -34,6 +35,29 @@ def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None
     """Handle a signal, even while code blocks the event loop, but not in forked children. Returns the old handler."""
     _ours[number] = handler
     return signal.signal(number, handler)
+
+
+@contextmanager
+def noting_ctrl_c() -> Iterator[None]:
+    """Note a Ctrl-C before the handler of `asyncio.run` stops the program. Enter it in the main thread.
+
+    The terminal also sends it to the subprocesses of steps, which would fail before their worker begins to stop.
+    """
+    stop_program: Any = signal.getsignal(signal.SIGINT)
+
+    def on_ctrl_c(number: int, frame: FrameType | None) -> None:
+        note_interruption()
+        stop_program(number, frame)
+
+    set_handler(signal.SIGINT, on_ctrl_c)
+    try:
+        yield
+    finally:
+        if signal.getsignal(signal.SIGINT) is on_ctrl_c:
+            signal.signal(signal.SIGINT, stop_program)
+        del _ours[signal.SIGINT]
+        if not _terminating.is_set():
+            note_interruption(False)  # the program may catch the `KeyboardInterrupt`, and execute more runs
 
 
 def stop_on_sigterm(engine: EmbeddedEngine) -> None:

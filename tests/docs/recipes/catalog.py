@@ -222,6 +222,9 @@ EXAMPLES_BY_EXCUSE = {
         "incoming-webhooks: Callback URLs",
         "transactions: Transactional steps (2)",
     ),
+    "tests/docs/test_batch_scripts.py interrupts, fails and retries it in a terminal": (
+        "batch-scripts: Write the script",
+    ),
     "test_saga.py disturbs it, and also its rollback": ("sagas: Undo steps after a failure (compensation)",),
     "a trial cannot hold a process, so test_process_step.py disturbs it": ("processes: Kill a step that hangs",),
 }

@@ -89,9 +89,9 @@ class Hints:
         return f"run {run.id} has failed; after a repair, {self._retry(run)}"
 
     def _retry(self, run: RunSnapshot) -> str:
-        """Return how to retry a failed or cancelled run, and what that repeats."""
+        """Return how to retry a failed or cancelled run, and below it what that repeats."""
         command = self.command(f"retry {run.id} --run {system.quote(self.target)}")
-        return f"retry it with: {command}  ({_prices.RETRY})"
+        return f"retry it with: {command}\n  ({_prices.RETRY})"
 
     def ended_earlier(self, run: RunSnapshot) -> str:
         """Return, in lines, that the run of a key had already ended, when, and how to retry or start afresh."""

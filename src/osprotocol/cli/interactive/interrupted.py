@@ -23,7 +23,7 @@ from osprotocol.workflow import Workflow
 
 _SEARCHED_STATUSES = (RunStatus.IN_PROGRESS, RunStatus.AWAITING, RunStatus.PENDING)
 _CHOICES = """\
-  c  continue it; its completed steps do not run again
+  y  continue it; its completed steps do not run again
   r  restart: cancel it, and do all the work again in a new run
   n  start a new run beside it; both execute"""
 
@@ -31,7 +31,7 @@ _CHOICES = """\
 class Choice(Enum):
     """What becomes of an interrupted run. The values are the words that choose it."""
 
-    CONTINUE = ("c", "continue", "y", "yes", "")
+    CONTINUE = ("y", "yes", "c", "continue", "")
     RESTART = ("r", "restart")
     NEW = ("n", "new", "no")
 
@@ -81,12 +81,12 @@ async def _find(client: Client, workflow: Workflow[..., Any], data: bytes) -> Ru
 async def _ask(run: RunSnapshot) -> Choice:
     say(f"Run {run.id} has the same input and was interrupted ({_describe(run)}).\n{_CHOICES}")
     terminal = Terminal()
-    line = await terminal.ask("Continue it? (c/r/n, Enter for c) ", fresh=True)
+    line = await terminal.ask("Continue it? (y/r/n, Enter for y) ", fresh=True)
     while line is not None:
         for choice in Choice:
             if line.strip().lower() in choice.value:
                 return choice
-        line = await terminal.ask("Type c to continue, r to restart, or n for a new run: ")
+        line = await terminal.ask("Type y to continue, r to restart, or n for a new run: ")
     say("\nno run was started")
     raise EOFError
 

@@ -1,0 +1,104 @@
+"""The guide to batch scripts, typed in a terminal from top to bottom."""
+
+import re
+import shlex
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from tests.cli.terminal import OnTerminal, osp_process
+from tests.docs.test_blocks import ROOT, blocks_of
+
+pytestmark = pytest.mark.slow
+
+BLOCKS = blocks_of(ROOT / "docs" / "batch-scripts.md")
+PROGRAM, MAIN = (block.code for block in BLOCKS if block.language == "python")
+CREATE, RUN, REPAIR, CRON = (block.code for block in BLOCKS if block.language == "sh")
+QUESTION, FAILURE, APPROVAL = (block.code for block in BLOCKS if block.language == "text")
+SLOW_WORK = "time.sleep(0.2)"
+# The step notes each call instead, and waits at one file while the test interrupts the run.
+OBSERVED_WORK = """open("calls", "a").write(path + "\\n")
+    while "part150" in path and not Path("go").exists(): time.sleep(0.01)"""
+
+
+@pytest.fixture
+def folder(tmp_path):
+    assert SLOW_WORK in PROGRAM
+    program = PROGRAM.replace(SLOW_WORK, OBSERVED_WORK).replace("import time", "import time, warnings")
+    (tmp_path / "totals.py").write_text(f"{program}\nwarnings.simplefilter('ignore', ResourceWarning)\n")
+    (tmp_path / "main.py").write_text(MAIN)
+    shell(CREATE, tmp_path)
+    return tmp_path
+
+
+def shell(commands, folder):
+    subprocess.run(["bash", "-e", "-c", commands], cwd=folder, check=True)
+
+
+def words(command):
+    return shlex.split(command)[1:]
+
+
+def check_shown(text, block):
+    for line in block.splitlines():
+        assert re.search(re.escape(line).replace(r"\.\.\.", ".*"), text), f"{line!r} is not in\n{text}"
+
+
+def repeated_calls(folder):
+    calls = (folder / "calls").read_text().split()
+    assert len(set(calls)) == 200
+    return sorted({path for path in calls if calls.count(path) > 1})
+
+
+def test_run_interrupt_continue_fail_repair_and_retry(folder):
+    with OnTerminal(folder, *words(RUN)) as terminal:
+        terminal.expect("199/200")
+        terminal.press_ctrl_c()
+        terminal.expect("(c/l")
+        terminal.type("l\n")
+        terminal.expect("repeat this command")
+        terminal.process.kill()  # instead of waiting for the grace period of the held step
+    (folder / "go").touch()
+
+    with OnTerminal(folder, *words(RUN)) as terminal:
+        terminal.expect("Enter for y")
+        terminal.type("\n")
+        assert terminal.end() == 1
+    check_shown(terminal.text, QUESTION + FAILURE)
+
+    repair, retry = REPAIR.splitlines()
+    shell(repair, folder)
+    with OnTerminal(folder, *words(retry.replace("RUN", re.search(r"osp retry (\w+)", terminal.text)[1]))) as terminal:
+        terminal.expect("Approve?")
+        terminal.type("y\n")
+        terminal.expect("300.0")
+        assert terminal.end() == 0
+    assert (folder / "report.txt").read_text() == "300.0\n"
+    assert repeated_calls(folder) == ["data/part150.csv", "data/part227.csv"]
+
+
+def test_a_job_with_a_key_does_its_work_once(folder):
+    (folder / "go").touch()
+    first, second = (osp_process(folder, *words(CRON)) for _ in range(2))
+    assert (first.returncode, second.returncode) == (1, 1)
+    assert "had already ended" in second.stderr
+    assert repeated_calls(folder) == []
+
+
+def test_the_python_script_continues_after_ctrl_c_and_takes_its_answer_from_elsewhere(folder):
+    (folder / "go").touch()
+    shell(REPAIR.splitlines()[0], folder)
+    with OnTerminal(folder, "main.py", program=(sys.executable,)) as terminal:
+        terminal.expect("osp approve")
+        terminal.press_ctrl_c()
+        assert terminal.end() == -signal.SIGINT
+
+    with OnTerminal(folder, "main.py", program=(sys.executable,)) as terminal:
+        terminal.expect("(or: reject")
+        osp_process(folder, *words(re.search(r"osp approve \S+", terminal.text)[0]))
+        assert terminal.end() == 0
+    check_shown(terminal.text, APPROVAL)
+    assert terminal.text.endswith("300.0\n")
+    assert repeated_calls(folder) == []
