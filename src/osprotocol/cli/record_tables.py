@@ -75,8 +75,7 @@ def _table(records: list[dict[str, Any]], width: int) -> list[str] | None:
     names = list(dict.fromkeys(name for record in records for name in record))
     if len(names) * len(_GAP) > width:
         return None  # records with keys of their own would need a cell for each pair
-    rows = [[_cell(name) for name in names]]
-    rows += [[_cell(record[name]) if name in record else "" for name in names] for record in records]
+    rows = [list(map(_cell, names)), *(_row(record, names) for record in records)]
     widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
     is_too_wide = sum(widths) + len(_GAP) * (len(names) - 1) > width
     if is_too_wide or any(_may_reorder(cell) for row in rows for cell in row):
@@ -87,6 +86,10 @@ def _table(records: list[dict[str, Any]], width: int) -> list[str] | None:
         return cell + " " * (column_width - cell_len(cell))
 
     return [_GAP.join(map(padded, row, widths)).rstrip(" ") for row in rows]
+
+
+def _row(record: dict[str, Any], names: list[str]) -> list[str]:
+    return [_cell(record[name]) if name in record else "" for name in names]
 
 
 def _may_reorder(cell: str) -> bool:

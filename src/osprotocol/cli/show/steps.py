@@ -15,6 +15,8 @@ _BRIEF_ROWS = 15
 """A run with more steps is summed up, to at most this many rows."""
 _ALIKE_ROWS = 3
 """How many steps with the same name and status keep their own rows in a summary."""
+_KEPT_ROWS_BY_STATUS = {"completed": 0, "failed": 1}
+"""Of more such steps, even fewer do if they have ended. The failed items have a list of their own."""
 
 
 class _Row(NamedTuple):
@@ -62,7 +64,7 @@ def _summed_up(rows: Sequence[_Row]) -> list[_Row]:
         if len(alike) <= _ALIKE_ROWS:
             summed += alike
             continue
-        kept = 0 if status == "completed" else _ALIKE_ROWS
+        kept = _KEPT_ROWS_BY_STATUS.get(status, _ALIKE_ROWS)
         summed += [*alike[:kept], _Row([row.steps[0] for row in alike[kept:]], status)]
     place_by_id = {id(row.steps[0]): place for place, row in enumerate(rows)}
     return sorted(summed, key=lambda row: place_by_id[id(row.steps[0])])
