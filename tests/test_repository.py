@@ -62,7 +62,7 @@ DOORS = {
     "gevent": ("_blocking/call.py",),
     "typer": ("cli/",),
     "click": ("cli/",),
-    "rich": ("cli/",),
+    "rich": ("cli/", "_terminal/display.py"),
     "fastapi": ("server/",),
     "starlette": ("server/",),
     "uvicorn": ("server/", "cli/", "testing/"),

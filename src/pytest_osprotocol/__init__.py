@@ -1,18 +1,43 @@
-"""The pytest plugin of osprotocol. It imports osprotocol only when a test asks for the fixture."""
+"""The pytest plugin of osprotocol. It imports osprotocol only if a test of the session asks for the fixture."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING
 
 import pytest
 
 if TYPE_CHECKING:
     from osprotocol.testing import BlockingVirtualClient
+    from osprotocol.testing._seeds import Seeds
     from osprotocol.testing.blocking import _Fixture
 
 _DATABASE_FIXTURES = ("db", "transactional_db")
 """Of pytest-django."""
+_SEEDS: pytest.StashKey[Seeds | None] = pytest.StashKey()
+
+
+def _seeds_of(session: pytest.Session) -> Seeds | None:
+    """Return the seeds of a session; None if none of its tests has the fixture."""
+    if _SEEDS not in session.stash:
+        session.stash[_SEEDS] = None
+        if any("_osp_fixture" in getattr(item, "fixturenames", ()) for item in session.items):
+            from osprotocol.testing._seeds import Seeds
+
+            session.stash[_SEEDS] = Seeds()
+    return session.stash[_SEEDS]
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest) -> Generator[None]:
+    """Note the runs and schedules that a fixture of a wider scope creates."""
+    seeds = None if fixturedef.scope == "function" else _seeds_of(request.session)
+    if seeds is None:
+        yield
+        return
+    with seeds.recording(fixturedef.argname, fixturedef.argnames) as seed:
+        yield
+    request.addfinalizer(lambda: seeds.forget(seed))
 
 
 @pytest.fixture(autouse=True)
@@ -23,10 +48,11 @@ def _osp_first(request: pytest.FixtureRequest) -> None:
 
 
 @pytest.fixture
-def _osp_fixture() -> Iterator[_Fixture]:
+def _osp_fixture(request: pytest.FixtureRequest) -> Iterator[_Fixture]:
     from osprotocol.testing.blocking import _Fixture
 
-    with _Fixture() as fixture:
+    seeds = _seeds_of(request.session)
+    with _Fixture([] if seeds is None else seeds.rows_for(request.fixturenames)) as fixture:
         yield fixture
 
 

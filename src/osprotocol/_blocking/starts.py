@@ -49,7 +49,7 @@ class Starts:
         return self.route.call(self._store_many if self.is_many else self._store_one)
 
     def _queue(self, engine: Any) -> BlockingExecution[Any]:
-        """Store the run with the next commit of a test client."""
+        """Store the run with the next commit of a test client, or after that of the given connection."""
         from osprotocol._engine.runs.start import accept  # a client over HTTP loads no engine
 
         workflow = self.runs[0].workflow
@@ -61,7 +61,10 @@ class Starts:
             handle._id = state.id  # its key may belong to an earlier run
             engine.callbacks.remember_options(state.id, self.options if is_new else None)
 
-        engine.worker.tasks.spawn(engine.writer.execute(add))
+        if self.options.connection is None:
+            engine.worker.tasks.spawn(engine.writer.execute(add))
+        else:
+            handle._id = engine.store.pending_starts.add_blocking(self.options.connection, start, add)
         return handle
 
     async def _store_one(self, client: Client) -> Handles:

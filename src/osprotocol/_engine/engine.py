@@ -18,7 +18,7 @@ from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.pausing import set_paused
 from osprotocol._engine.pruning import Prune
-from osprotocol._engine.runs import interrupts, overflow, retention, retry_fork, schedules
+from osprotocol._engine.runs import creations, interrupts, overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import accept, accept_many, accept_within
@@ -357,6 +357,8 @@ class EmbeddedEngine:
             some = [self.worker.starts.build(workflow, data, options, by, self.person) for data in given]
             if key is not None:
                 some = [one._replace(idempotency_key=f"{key}/{number}") for number, one in enumerate(some, first + at)]
+                for start in some:
+                    creations.report_start(self.writer, start)
             store = partial(accept_many, workflow=workflow, starts=some, who=who)
             ids += await self.writer.execute(store, force_sync=True, is_pure=True)
         return ids
@@ -447,6 +449,7 @@ class EmbeddedEngine:
         return await self.readers.read_small(partial(schedule_views.all_schedules, now=self.clock.now()), needs=())
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
+        creations.report(self.writer, "schedule", schedule.name)
         return await self._schedule(schedules.put, schedules.new_schedule(schedule, self.clock.now()), by)
 
     async def change_schedule(self, name: str, action: ScheduleAction, by: str | None) -> ScheduleInfo:

@@ -14,17 +14,16 @@ import psycopg
 from psycopg.pq import TransactionStatus
 from psycopg.rows import tuple_row
 
-from osprotocol._client.caller import waiting_caller
 from osprotocol._engine.runs.admission import SIDE
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, row_of
 from osprotocol._postgres.caller_commits import CallerCommits
+from osprotocol._postgres.caller_kinds import call_as_caller, kind_of, usable_kind_of
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.rows import checksum
-from osprotocol.errors import InvalidOptionError
 
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
@@ -38,43 +37,31 @@ Query = Callable[[str, Mapping[str, str]], Awaitable[Any]]
 def query_on(connection: Any, schema: str) -> Query:
     """Return a `Query` on a connection of psycopg, SQLAlchemy or Django, or on an SQLAlchemy session.
 
-    For the blocking client, it runs in the caller's thread: the connection may belong to that thread, and a wait for
-    another transaction must not stop the loop that all callers share.
-
     Raises:
         InvalidOptionError: it is none of them, or cannot be used from this kind of client.
     """
-    caller, execute = waiting_caller(), _executor_of(connection)
-    if caller is None and execute is _on_django:
-        raise InvalidOptionError("RunOptions.connection", "of Django needs osprotocol.start() or osprotocol.blocking()")
-    if caller is not None and (execute is _on_async_psycopg or _is_from("sqlalchemy.ext.asyncio", connection)):
-        raise InvalidOptionError("RunOptions.connection", "is async; use 'await workflow.start(...)' with it")
+    is_sqlalchemy = usable_kind_of(connection) in ("sqlalchemy", "async sqlalchemy")
 
     async def query(query_name: str, values: Mapping[str, str]) -> Any:
         sql = _SQL[query_name].replace("{schema}", f'"{schema}"')
         for name in values:
-            sql = sql.replace(f"{{{name}}}", f":{name}" if execute is _on_sqlalchemy else f"%({name})s")
-        job = partial(execute, connection, sql, values)
-        return await _awaited(job()) if caller is None else await caller.run(job)
+            sql = sql.replace(f"{{{name}}}", f":{name}" if is_sqlalchemy else f"%({name})s")
+        return await call_as_caller(partial(execute_on, connection, sql, values))
 
     return query
 
 
-def _executor_of(connection: Any) -> Callable[[Any, str, Mapping[str, str]], Any]:
-    if isinstance(connection, psycopg.Connection):
-        return _on_psycopg
-    if isinstance(connection, psycopg.AsyncConnection):
-        return _on_async_psycopg
-    if _is_from("sqlalchemy", connection):
-        return _on_sqlalchemy
-    if _is_from("django", connection):
-        return _on_django
-    kinds = "a psycopg 3 connection, or an SQLAlchemy connection or session, or a connection of Django"
-    raise InvalidOptionError("RunOptions.connection", f"must be {kinds}, not {connection!r:.80}")
-
-
-def _is_from(package: str, connection: Any) -> bool:
-    return any(one.__module__.startswith(f"{package}.") for one in type(connection).__mro__)
+def execute_on(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
+    """Execute SQL on a caller's connection. Return its first value, or an awaitable of that."""
+    match kind_of(connection):
+        case "psycopg":
+            return _on_psycopg(connection, sql, values)
+        case "async psycopg":
+            return _on_async_psycopg(connection, sql, values)
+        case "sqlalchemy" | "async sqlalchemy":
+            return _on_sqlalchemy(connection, sql, values)
+        case "django":
+            return _on_django(connection, sql, values)
 
 
 def _on_psycopg(connection: psycopg.Connection, sql: str, values: Mapping[str, str]) -> Any:
@@ -153,10 +140,6 @@ async def can_store_on(connection: Any, schema: str, readers: ReaderPool) -> boo
     ours = await readers.read(lambda reader: scalar(reader.rows(_SQL["identity"], ())))
     query = query_on(connection, schema)
     return await query("identity", {}) == ours and bool(await query("may_start", {"given": schema}))
-
-
-async def _awaited(outcome: Any) -> Any:
-    return await outcome if inspect.isawaitable(outcome) else outcome
 
 
 async def store_start(query: Query, decision: Decision, commits: CallerCommits) -> RunState | None:

@@ -11,13 +11,14 @@ import os
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import apsw
 
 from osprotocol._foundation.clock import Clock
 from osprotocol._foundation.platform import system
 from osprotocol._lifecycle.commands import Start
+from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
 from osprotocol._sqlite.backup import backup
 from osprotocol._sqlite.database import (
@@ -72,6 +73,16 @@ _TOMBSTONE = 0
 _log = logging.getLogger("osprotocol")
 
 
+class PendingStarts(Protocol):
+    """Holds the starts in callers' transactions for a test client. `Store` describes the methods."""
+
+    async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None: ...
+
+    async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None: ...
+
+    async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]: ...
+
+
 class Store:
     """The database of one process.
 
@@ -87,6 +98,7 @@ class Store:
     is_resting = False
     sending: threading.Event | None = None
     lag_s = 0.0
+    pending_starts: PendingStarts | None = None
 
     def __init__(
         self,
@@ -290,20 +302,27 @@ class Store:
         group.complete(transaction, self)
         return None
 
-    async def join_within(self, connection: object, start: Start, quota: object) -> None:
-        """None: `start_within` rejects the connection."""
+    async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
+        """Return the run that a start in a caller's transaction joins. Only a test client has such starts."""
+        return await self._require_pending_starts().join_within(connection, start, quota)
 
     async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None:
-        """Nothing: `start_within` rejects the connection."""
+        """Add starters to a run that waits for a caller's commit."""
+        await self._require_pending_starts().add_starters_within(connection, key, names)
 
     async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]:
-        """Refuse: nobody else's transaction can be in this file.
+        """Hold a start until the caller commits: nobody else's transaction can be in this file.
 
         Raises:
-            InvalidOptionError: always.
+            InvalidOptionError: this is not the store of a test client.
         """
-        advice = "only works with runs in PostgreSQL, not in an SQLite file"
-        raise InvalidOptionError("RunOptions.connection", advice)
+        return await self._require_pending_starts().start_within(connection, start)
+
+    def _require_pending_starts(self) -> PendingStarts:
+        if self.pending_starts is None:
+            advice = "only works with runs in PostgreSQL, not in an SQLite file"
+            raise InvalidOptionError("RunOptions.connection", advice)
+        return self.pending_starts
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
         """Begin the transaction of the commit that follows; False if another process writes, so that it would wait.

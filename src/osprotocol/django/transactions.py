@@ -88,11 +88,14 @@ def _joins(starts: Starts, connection: Any) -> bool:
     ):
         return False
     place = tuple(str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS"))
+    is_manual = is_committed_by_hand(connection)
 
     async def ask(client: Client) -> bool:
         engine: Any = engine_of(client)
-        if engine.name != "embedded" or engine.store.path is not None:
+        if engine.name != "embedded":
             return False
+        if engine.store.path is not None:  # a test client can follow a transaction that has no ``on_commit``
+            return is_manual and engine.store.pending_starts is not None
         from osprotocol._postgres.caller_transaction import can_store_on
 
         known = _can_join.setdefault(engine, {})
@@ -101,6 +104,11 @@ def _joins(starts: Starts, connection: Any) -> bool:
         return known[place]
 
     return starts.route.call(ask)
+
+
+def is_committed_by_hand(connection: Any) -> bool:
+    """Return whether a connection has autocommit off outside of ``atomic()``, so that Django calls no ``on_commit``."""
+    return not (connection.commit_on_exit if connection.in_atomic_block else _commits_at_once(connection))
 
 
 def _commits_at_once(connection: Any) -> bool:
@@ -200,9 +208,9 @@ class _EarlierSavepoints:
 def _check_waiting(connection: Any, workflow: Any, keys: list[str], input_by_id: dict[str, bytes]) -> None:
     """Reject a key that an earlier start of this transaction has with another input."""
     for _, callback, _ in connection.run_on_commit:
-        if isinstance(callback, AfterCommit) and not callback.waiting.input_by_id.keys().isdisjoint(input_by_id):
+        if isinstance(callback, AfterCommit) and not callback.input_by_id.keys().isdisjoint(input_by_id):
             for (run_id, data), key in zip(input_by_id.items(), keys, strict=True):
-                first = callback.waiting.input_by_id.get(run_id, data)
+                first = callback.input_by_id.get(run_id, data)
                 if first != data and not workflow.parameters.is_same(first, digest_of_input(first), data):
                     raise IdempotencyConflictError(run_id, workflow.name, key, "")
 
@@ -270,6 +278,7 @@ class AfterCommit:
 
     def __init__(self, waiting: _Waiting, alias: str) -> None:
         self.waiting = waiting
+        self.input_by_id = waiting.input_by_id
         self.held: _HeldInterrupt | None = None
         self._alias = alias
 

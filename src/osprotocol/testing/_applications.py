@@ -16,7 +16,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
-from osprotocol._blocking.call import Call
 from osprotocol._client import current
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.start_labels import callback_labels
@@ -26,15 +25,15 @@ from osprotocol.client import Client
 from osprotocol.connect import _test_hosts, connect_hooked
 from osprotocol.engine import Engine, Listener
 from osprotocol.protocol.run import RunOptions
+from osprotocol.testing._connected import call_on_loop, can_adopt
+from osprotocol.testing._engine_calls import READS, WRITES, post
 from osprotocol.testing._guest_time import GuestClock, GuestWaits
-from osprotocol.testing._resting import Member, RestingClock, post
+from osprotocol.testing._resting import Member, RestingClock
 from osprotocol.testing.client import FOR_GOOD_MS, VirtualClient
 from osprotocol.workflow import running
 
 T = TypeVar("T")
 
-_WRITES = ("start_many", "take_over", "execute", "send", "call", "backfill", "set_paused")
-_READS = ("get", "list_runs", "requests", "find_request", "state", "steps", "logs", "read_events", "statistics")
 _settled_for: ContextVar[object] = ContextVar("osprotocol_settled_for", default=None)
 """The task that has waited for the runs to rest. `TestClient` has a new one for each request."""
 
@@ -70,7 +69,7 @@ class Applications:
             stack.callback(setattr, current, "engine_for_start", current.engine_for_start)
             current.engine_for_start = self._engine_for_start
             for known in current.all_connected():
-                if self._can_adopt(known):
+                if can_adopt(known):
                     stack.enter_context(self._adopted(known))
             yield
 
@@ -98,6 +97,7 @@ class Applications:
         )
         engine: Any = await inner._open_engine()
         client._target = inner._target
+        clock.pending_starts.serve(engine)
         # Only the fixture's worker can lend Django's connections to steps.
         takes_over = is_application and settings["worker"] and not settings["selected"] and clock.turns is None
         guest = Member(engine, self._client.people, engine.worker.queues if takes_over else frozenset())
@@ -133,8 +133,8 @@ class Applications:
     def _settle_calls(self, engine: Any, *, may_block: bool) -> None:
         if may_block:
             engine.start = partial(self._start_and_settle, engine.start, engine.get)
-        for name in ("start", *_WRITES, *_READS):
-            setattr(engine, name, partial(self._call, getattr(engine, name), may_block and name in _WRITES))
+        for name in ("start", *WRITES, *READS):
+            setattr(engine, name, partial(self._call, getattr(engine, name), may_block and name in WRITES))
 
     async def _call(self, method: Callable[..., Awaitable[T]], settles_after: bool, /, *args: Any, **kwargs: Any) -> T:
         # Only once in a request: no run may overtake a route that starts it and then acts on it.
@@ -151,9 +151,10 @@ class Applications:
         self, start: Any, get: Any, workflow: Any, data: bytes, options: Any, listener: Listener | None = None
     ) -> Any:
         """Start a run and wait until it rests. As ever, its handle learns of that only after the start has returned."""
-        started = await start(workflow, data, options)
+        may_be_uncommitted = options is not None and options.connection is not None
+        started = await start(workflow, data, options, listener if may_be_uncommitted else None)
         await self._settle()
-        if listener is not None:
+        if listener is not None and not may_be_uncommitted:
             asyncio.get_running_loop().call_soon(listener, await get(started.run_id, listener))
         return started
 
@@ -199,11 +200,6 @@ class Applications:
 
     # ------------------------------------------------- an application that outlasts the test
 
-    def _can_adopt(self, known: current.Connected) -> bool:
-        is_default = getattr(known.client, "_has_default_database", False)
-        has_joined = isinstance(getattr(known.engine, "clock", None), GuestClock)
-        return is_default and not has_joined and known.loop.is_running() and known.thread != threading.get_ident()
-
     @contextmanager
     def _adopted(self, known: current.Connected) -> Iterator[None]:
         """Give a connected client another engine for the time of the test."""
@@ -225,7 +221,7 @@ class Applications:
 
         self._is_adopting = True
         try:
-            Call(known.loop, adopt, known.variables).wait()
+            call_on_loop(known, adopt)
         finally:
             self._is_adopting = False
         client.close = close_both
@@ -233,4 +229,4 @@ class Applications:
             yield
         finally:
             if engine_of(client) is not known.engine:
-                Call(known.loop, restore, known.variables).wait()
+                call_on_loop(known, restore)

@@ -16,7 +16,8 @@ from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._foundation.tasks import start_task
 from osprotocol._runtime.core.cleanup import waits_with_timer
-from osprotocol.testing._resting import RestingClock, post
+from osprotocol.testing._engine_calls import post
+from osprotocol.testing._resting import RestingClock
 from osprotocol.testing.stuck import _may_answer
 
 _POLL_S = 0.005
@@ -27,6 +28,9 @@ _CALLING_MODULES = ("starlette.testclient", "osprotocol._blocking.call")
 
 class GuestClock:
     """The fixture's clock, with timers that call back on the guest's loop."""
+
+    takes_real_dates = True
+    """`frozen_time` shifts the dates that the application computes from ``datetime.now()``."""
 
     def __init__(self, clock: RestingClock) -> None:
         self._clock = clock

@@ -6,11 +6,13 @@ import asyncio
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
-from contextvars import Context
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any, NamedTuple
 
 from osprotocol._foundation import debugger
+from osprotocol.testing._engine_calls import post
+from osprotocol.testing._pending_starts import PendingStarts
 from osprotocol.testing.client import _Activity
 from osprotocol.testing.clock import _CALM_ROUNDS, _LOOK_S, VirtualClock
 from osprotocol.testing.people import People
@@ -24,6 +26,8 @@ _BRIEF_S, _BRIEF_POLLS = 0.25, 10
 _BUSY_ENGINE_S = 5.0
 """It lasts this long if the engines keep committing."""
 _APPLICATION_STEP_S = 2.0
+application_task: ContextVar[object] = ContextVar("osprotocol_application_task", default=None)
+"""The task on the fixture's loop that makes a blocking call of the application. Other tasks may inherit the value."""
 
 
 class Activity(NamedTuple):
@@ -32,12 +36,6 @@ class Activity(NamedTuple):
     is_idle: bool
     is_quiet: bool
     moves: int
-
-
-def post(loop: asyncio.AbstractEventLoop, function: Callable[..., object], *args: Any) -> None:
-    """Call a function on a loop, unless that has closed."""
-    with suppress(RuntimeError):
-        loop.call_soon_threadsafe(function, *args, context=Context())
 
 
 class Member:
@@ -82,10 +80,23 @@ class FixtureMember(Member):
     def __init__(self, engine: Any, people: People) -> None:
         super().__init__(engine, people)
         self._ceded: frozenset[str] = frozenset()
+        self._is_held = False
         claimer = engine.worker.claimer
         self._claim, claim_for_new_run = claimer.claim, claimer.claim_for_new_run
         claimer.claim = self._claim_unless_ceded
         claimer.claim_for_new_run = lambda *args: None if self._ceded else claim_for_new_run(*args)
+
+    def hold(self) -> None:
+        """Execute nothing until `release`, so that a test can mock the steps of the runs that it begins with."""
+        self._is_held, self.engine.worker.accepts = True, False
+
+    def release(self) -> None:
+        """Take up the runs, timers and schedules of the database, if they are held."""
+        if self._is_held:
+            worker = self.engine.worker
+            self._is_held, worker.accepts = False, True
+            worker.claimer.on_joined()
+            worker.on_joined()
 
     def cede(self, queues: frozenset[str]) -> None:
         """Claim the runs of all queues but these."""
@@ -117,11 +128,13 @@ class RestingClock(VirtualClock):
     Attributes:
         own: the fixture's engine.
         guests: the engines of the application.
+        pending_starts: those of all these engines.
         follows_real_time: a guest's timer also ends when its duration has passed in real time.
     """
 
     turns: Turns | None = None
     own: FixtureMember
+    pending_starts: PendingStarts
 
     def __init__(self, timeout_s: Callable[[], float]) -> None:
         super().__init__(autojump=True)
@@ -130,6 +143,12 @@ class RestingClock(VirtualClock):
         self._has_slow_step = False
         self._timeout_s = timeout_s
         self._calling_threads: list[int] = []
+
+    @property
+    def takes_real_dates(self) -> bool:
+        """Whether `frozen_time` shifts real dates: in the application's blocking calls, but not in the test's own."""
+        task = application_task.get()
+        return task is not None and task is asyncio.current_task()
 
     @contextmanager
     def called_from(self, thread: int) -> Iterator[None]:
@@ -140,6 +159,17 @@ class RestingClock(VirtualClock):
         finally:
             self._calling_threads.remove(thread)
             self.share_work()
+
+    def may_start_runs(self, test_thread: int, waited_s: float) -> bool:
+        """Return whether committed starts may begin: during a call of the test, or for an application's own client.
+
+        An application on the test's loop gets them late. A call of the fixture usually follows the commit, and would
+        block that loop in the middle of a step.
+        """
+        is_late = waited_s > _BRIEF_S
+        return bool(self._calling_threads) or any(
+            is_late or guest.thread != test_thread for guest in self.guests.copy()
+        )
 
     def share_work(self) -> list[Member]:
         """Leave runs to the guests whose loops turn, and return those. Their steps may need that loop's resources."""
@@ -192,6 +222,9 @@ class RestingClock(VirtualClock):
                     return False
 
     async def _poll(self) -> list[Activity]:
+        self.share_work()
+        self.own.release()
+        await self.pending_starts.store_committed(self.own.engine)
         if self.guests:
             return [await member.poll() for member in (*self.share_work(), self.own)]
         await super().settle()

@@ -9,7 +9,7 @@ import asyncio
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
 from contextvars import Context
 from datetime import datetime, timedelta
@@ -29,7 +29,8 @@ from osprotocol.client import Client
 from osprotocol.connect import _test_hosts
 from osprotocol.engine import Engine, callback_starters
 from osprotocol.testing._applications import Applications
-from osprotocol.testing._resting import FixtureMember, RestingClock
+from osprotocol.testing._resting import FixtureMember, RestingClock, application_task
+from osprotocol.testing._seeds import plant
 from osprotocol.testing.client import VirtualClient, connect
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import People
@@ -95,6 +96,24 @@ class _TestRoute(ConnectedRoute):
         """Let the runs move that had to wait for the test's connections."""
         if self._is_behind:
             self.call(lambda _: asyncio.sleep(0))
+
+
+class _ApplicationRoute(ConnectedRoute):
+    """The test's route for the calls that name no client, such as ``delay()``. They may pass real dates."""
+
+    def __init__(self, route: _TestRoute) -> None:
+        super().__init__(route._known)
+        self._route = route
+
+    def for_start(self) -> Route:
+        return self
+
+    def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+        async def as_application(client: Client) -> T:
+            application_task.set(asyncio.current_task())
+            return await function(client)
+
+        return self._route.call(as_application, waits=waits)
 
 
 class BlockingClock:
@@ -170,10 +189,15 @@ def connect_blocking() -> Iterator[BlockingVirtualClient]:
 
 
 class _Fixture(ExitStack):
-    """A blocking test client that opens when the test asks for it, or when the application connects before that."""
+    """A blocking test client that opens when the test asks for it, or when the application connects before that.
 
-    def __init__(self) -> None:
+    Args:
+        seeds: the copies of the runs and schedules that its database begins with.
+    """
+
+    def __init__(self, seeds: Sequence[Any] = ()) -> None:
         super().__init__()
+        self._seeds = seeds
         self._test_thread, self._process = threading.get_ident(), os.getpid()
         self._opened: tuple[BlockingVirtualClient, Applications] | None = None
 
@@ -191,7 +215,7 @@ class _Fixture(ExitStack):
         return is_default and os.getpid() == self._process and not django_connections.is_set_up()
 
     async def join(self, client: Client, settings: dict[str, Any]) -> Engine:
-        self._opened = self._opened or self.enter_context(_open(self._test_thread))
+        self._opened = self._opened or self.enter_context(_open(self._test_thread, self._seeds))
         return await self._opened[1].join(client, settings)
 
     @contextmanager
@@ -199,13 +223,13 @@ class _Fixture(ExitStack):
         """Make the client the default of the process. If an application has opened it, it outlasts that."""
         self._stop_expecting()
         with ExitStack() as stack:
-            client, applications = self._opened or stack.enter_context(_open(self._test_thread))
+            client, applications = self._opened or stack.enter_context(_open(self._test_thread, self._seeds))
             with _as_default(client.path), applications.hosting():
                 yield client
 
 
 @contextmanager
-def _open(test_thread: int) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
+def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirtualClient, Applications]]:
     lender, clock = None, RestingClock(lambda: PATIENCE_S)
     if django_connections.is_set_up():
         from osprotocol.django.testing import Lender
@@ -219,6 +243,11 @@ def _open(test_thread: int) -> Iterator[tuple[BlockingVirtualClient, Application
         with nullcontext() if clock.turns is None else clock.turns.opened():  # for lifespans
             await client.open()
         clock.own = FixtureMember(engine_of(client), client.people)
+        clock.pending_starts = client._pending_starts
+        clock.pending_starts.may_store = partial(clock.may_start_runs, test_thread)
+        if seeds:
+            clock.own.hold()
+            await plant(clock.own.engine, list(seeds))
         return _TestRoute(client, clock, lender)
 
     async def close_client() -> None:
@@ -236,7 +265,8 @@ def _open(test_thread: int) -> Iterator[tuple[BlockingVirtualClient, Application
 
     with ExitStack() as stack:
         stack.callback(lambda: Call(loop, close_client, Context()).wait())
-        route = route_by_client[client] = Call(loop, open_client, Context()).wait()
+        route = Call(loop, open_client, Context()).wait()
+        route_by_client[client] = _ApplicationRoute(route)
         stack.callback(route_by_client.pop, client)
         applications = Applications(client, clock, test_thread)
         stack.callback(applications.close)

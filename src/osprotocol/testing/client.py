@@ -23,6 +23,7 @@ from osprotocol._sqlite.locks import is_held
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.engine import Engine
+from osprotocol.testing._pending_starts import PendingStarts
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import People
 from osprotocol.testing.stuck import Awaited
@@ -97,7 +98,8 @@ class VirtualClient(Client):
         self._path = path
         self._settings = settings
         self._folder: tempfile.TemporaryDirectory[str] | None = None
-        self._detach: Callable[[], None] | None = None
+        self._pending_starts = PendingStarts(clock)
+        self._detach: list[Callable[[], None]] = []
         self._serving: list[asyncio.Task[None]] = []
 
     @property
@@ -117,6 +119,7 @@ class VirtualClient(Client):
         inner = connect_hooked(self._path, purpose="test", **settings)
         engine = await inner._open_engine()
         self._target = inner._target
+        self._pending_starts.serve(engine)
         return engine
 
     async def open(self) -> Self:
@@ -128,20 +131,26 @@ class VirtualClient(Client):
                 self._folder.cleanup()
                 self._folder = self._path = None
             raise
-        if self._detach is None:
-            self._detach = self.clock.attach(_Activity(self._engine, self.people))
+        if not self._detach:
+            self._detach = [
+                self.clock.attach(_Activity(self._engine, self.people)),
+                self.clock.attach(self._pending_starts, is_engine=False),
+            ]
             awaited = Awaited(self.people)
             self._engine.notices.on_wait = awaited.add
             self._serving = [
                 start_task(self.people.serve(self, self.clock)),
                 start_task(awaited.watch()),
+                start_task(self._pending_starts.watch(self._engine)),
             ]
         return self
 
     async def _leave(self) -> None:
-        if self._detach is not None:
-            self._detach()
-            self._detach = None
+        if not self._pending_starts.is_idle:  # a committed start outlasts its process
+            await self._pending_starts.store_committed(self._engine)
+        self._pending_starts.close()
+        while self._detach:
+            self._detach.pop()()
         serving, self._serving = self._serving, []
         for task in serving:
             task.cancel()

@@ -10,7 +10,7 @@ from typing import Any
 from osprotocol._client.calling_run import calling_run_id
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
-from osprotocol._engine.runs import admission, overflow
+from osprotocol._engine.runs import admission, creations, overflow
 from osprotocol._engine.runs.compat import old_workers, unsorted_sets
 from osprotocol._engine.runs.retry_fork import retry_child
 from osprotocol._foundation.clock import US_PER_MS, Clock
@@ -91,6 +91,8 @@ class StartCommands:
             has_declared_timeout=None if declared.timeout is None else options.timeout is None,
             format=old_workers.format_of_start(workflow, data, options),
         )
+        if creations.listener is not None and caller is not None:
+            creations.report_start(self._writer, start)
         return self._with_rare_options(start, workflow, data, options)
 
     def _with_rare_options(

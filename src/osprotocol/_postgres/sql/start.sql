@@ -59,3 +59,19 @@ SELECT pg_catalog.concat(a.key, ' ', a.id) FROM active a, given g WHERE a.workfl
      + (SELECT pg_catalog.count(*) FROM {schema}.runs r WHERE r.line IN (g.line, g.side) AND r.placed_at > g.since)
      + (SELECT pg_catalog.count(*) FROM {schema}.deleted_starts d WHERE d.line = g.line AND d.at > g.since) >= g.starts
 ) ORDER BY a.is_queued, a.created_at, a.key LIMIT 1;
+
+-- For test clients: the server's start time, the id of the transaction, and that of its innermost savepoint. Only a write
+-- gives a savepoint an id, so this creates a large object and removes it again. Only a lock shows that id, in 32 bits.
+-- name: position
+WITH wrote AS MATERIALIZED (
+  SELECT pg_catalog.lo_unlink(pg_catalog.lo_create(0)), CAST(CAST(pg_catalog.pg_current_xact_id() AS text) AS bigint) AS id
+)
+SELECT pg_catalog.concat_ws(' ', EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), id, (
+  SELECT pg_catalog.max(id + ((CAST(CAST(transactionid AS text) AS bigint) - id) & 4294967295)) FROM pg_catalog.pg_locks
+  WHERE pid = pg_catalog.pg_backend_pid() AND locktype = 'transactionid' AND mode = 'ExclusiveLock'
+)) FROM wrote;
+
+-- NULL on any other server, where the id means another transaction. This one always goes through psycopg.
+-- name: status
+SELECT CASE WHEN pg_catalog.concat(EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time())) = %(started_at)s
+  THEN pg_catalog.pg_xact_status(CAST(CAST(%(id)s AS text) AS xid8)) END;

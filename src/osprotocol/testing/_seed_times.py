@@ -1,0 +1,68 @@
+"""Moves copied runs and schedules from the real time to the virtual one, so that their timers follow the test's clock.
+
+Values that a workflow has seen, such as that of ``ctx.now()``, stay as they are: its replay needs them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from osprotocol._lifecycle.rules import escalates_at
+from osprotocol._lifecycle.schedules import Schedule
+from osprotocol._lifecycle.state import Event
+from osprotocol._store.rows import checksum
+from osprotocol._values.json import decode
+from osprotocol.testing._seed_rows import Row, Rows
+
+_OTHER_INSTANTS = ("at", "active_since", "cancel_deadline")
+"""The columns with instants whose names do not end in ``_at``."""
+
+
+def move_to(now: int, rows: Rows) -> None:
+    """Change all times by the same duration, so that the newest event has happened at that instant."""
+    by_us = now - max((event["at"] for event in rows["journal"]), default=now)
+    for table in ("runs", "journal", "requests", "logs", "messages"):
+        for row in rows[table]:
+            _shift_columns(row, by_us)
+    for run in rows["runs"]:
+        _shift_in_run(run, by_us)
+    for request in rows["requests"]:
+        request["rules"] = _shifted_in(request["rules"], [escalates_at(request["rules"])], by_us)
+    for event in rows["journal"]:
+        if instants := _instants_in(event):
+            event["value"] = _shifted_in(event["value"], instants, by_us)
+        event["checksum"] = checksum(event["run"], [event[name] for name in Event._fields])
+    for row in rows["schedules"]:
+        paused_at = None if row["paused_at"] is None else now
+        row.update(Schedule(**row)._replace(since=now, created_at=now, paused_at=paused_at).settled(now)._asdict())
+
+
+def _shift_columns(row: Row, by_us: int) -> None:
+    for name, instant in row.items():
+        if instant and (name.endswith("_at") or name in _OTHER_INSTANTS):
+            row[name] = max(1, instant + by_us)  # 0 means "not"
+
+
+def _shift_in_run(run: Row, by_us: int) -> None:
+    if run["retrying"] is not None:
+        _epoch, since, failed_at, until, *_ = decode(run["retrying"])
+        run["retrying"] = _shifted_in(run["retrying"], [since, failed_at, until], by_us)
+    if run["active_periods"] is not None:
+        instants = [instant for period in decode(run["active_periods"]) for instant in period]
+        run["active_periods"] = _shifted_in(run["active_periods"], instants, by_us)
+
+
+def _instants_in(event: Row) -> list[int]:
+    """Return the instants in an event's value that a replay compares with the clock, or with each other."""
+    if event["type"] in ("sleep.started", "step.retrying"):
+        return [decode(event["value"])["until"]]
+    if event["type"] == "request.closed" and "sent" in (data := decode(event["value"])):
+        return [data["sent"]["at"]]
+    return []
+
+
+def _shifted_in(text: str, instants: Iterable[int | None], by_us: int) -> str:
+    """Replace some numbers in stored JSON. Encoding it again could lose its annex."""
+    shifted = {str(instant): str(instant + by_us) for instant in instants if instant}
+    return re.sub(r"\d+", lambda found: shifted.get(found[0], found[0]), text)

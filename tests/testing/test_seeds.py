@@ -1,0 +1,302 @@
+"""A test with the fixture begins with what its fixtures of a wider scope have created, and with nothing else."""
+
+import logging
+import os
+import subprocess
+import sys
+from contextlib import ExitStack, asynccontextmanager, contextmanager
+from datetime import UTC, datetime, timedelta
+from functools import partial
+
+import pytest
+from fastapi import FastAPI
+from fastapi.testclient import TestClient
+
+import osprotocol
+from osprotocol import Context, Retry, connect, step, task, workflow
+from osprotocol._blocking.background import close_clients
+from osprotocol.testing._seeds import Seeds
+from osprotocol.testing.blocking import _Fixture
+from osprotocol.testing.clock import START
+from tests.patience import PATIENCE_S
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.postgres.harness import new_schema
+
+DAY_S = 86_400
+calls: list[str] = []
+
+
+def note(text: str) -> str:
+    calls.append(text[:10])
+    logging.getLogger(__name__).warning("noted")
+    return text
+
+
+@step(retry=Retry(2, delay_ms=3_600_000, max_delay_ms=None, jitter=0))
+def fail_once() -> str:
+    calls.append("try")
+    if calls.count("try") == 1:
+        raise OSError("not yet")
+    return "retried"
+
+
+@task(name="seeds.echo", on_complete=lambda _: calls.append("callback"))
+def echo(text: str) -> str:
+    return note(text)
+
+
+@workflow(name="seeds.waiting")
+async def waiting(ctx: Context, kind: str) -> str:
+    await ctx.step(note, kind)
+    match kind:
+        case "sleep":
+            await ctx.sleep(DAY_S)
+            return "slept"
+        case "retry":
+            return await ctx.step(fail_once)
+        case "child":
+            await ctx.start(echo, "started")
+            return await ctx.run(waiting, "ask")
+    return (await ctx.wait_for_approval("Refund?", timeout=DAY_S)).outcome
+
+
+@asynccontextmanager
+async def lifespan(app):
+    async with connect() as app.state.client:
+        yield
+
+
+@pytest.fixture(params=["file", pytest.param("postgres", marks=pytest.mark.postgres)])
+def default_database(request, tmp_path, monkeypatch):
+    calls.clear()
+    is_file = request.param == "file"
+    url = tmp_path / "runs.db" if is_file else f"{request.getfixturevalue('server').url}?schema={new_schema()}"
+    monkeypatch.setenv("OSP_URL", str(url))
+    yield
+    close_clients()
+
+
+@pytest.fixture
+def seeds(default_database, monkeypatch):
+    monkeypatch.setattr("osprotocol.testing._seeds._STEP_S", PATIENCE_S)
+    return Seeds()
+
+
+@pytest.fixture
+def web(default_database):
+    """While it runs, blocking calls go to its client."""
+    with TestClient(FastAPI(lifespan=lifespan)) as web:
+        yield web
+
+
+@contextmanager
+def a_test(seeds, *fixtures):
+    with _Fixture(seeds.rows_for(fixtures)) as fixture, fixture.in_use() as osp:
+        yield osp
+
+
+def ids(osp) -> set[str]:
+    return {run.id for run in osp.runs() if run.workflow.startswith("seeds.")}
+
+
+def test_each_test_gets_the_seed_unchanged(seeds, web):
+    with seeds.recording("seed", ()):
+        run_id = osprotocol.start(waiting, "ask")
+    osprotocol.blocking().get(run_id).reject()  # a test without the fixture
+    for _ in range(2):
+        with a_test(seeds, "seed") as osp:
+            osp.get(run_id).approve()
+            assert osp.get(run_id).result() == "approved"
+    assert calls == ["ask"]
+
+
+def test_no_test_gets_older_or_later_runs(seeds, web):
+    osprotocol.start(waiting, "child")
+    osprotocol.start(waiting.with_options(key="older"), "ask")
+    osprotocol.blocking().schedule("older", "@daily", osprotocol.blocking().create_run(echo, "tick"))
+    with seeds.recording("seed", ()):
+        osprotocol.start(waiting.with_options(key="older"), "ask")
+        own = {osprotocol.start(waiting.with_options(key="own"), "ask")}
+        own |= set(osprotocol.blocking().start_many(waiting.with_options(key="many"), ["ask", "ask"]))
+    osprotocol.start(waiting, "ask")
+    with a_test(seeds, "seed") as osp:
+        assert (ids(osp), list(osp.schedules())) == (own, [])
+
+
+@pytest.mark.slow
+def test_no_test_gets_the_runs_of_another_process(seeds):
+    program = "from tests.testing.test_seeds import echo; echo.delay('other')"
+    with seeds.recording("seed", ()):
+        own = echo.delay("own").id
+        subprocess.run([sys.executable, "-c", program], check=True, timeout=PATIENCE_S)
+    with a_test(seeds, "seed") as osp:
+        assert ids(osp) == {own}
+
+
+def test_a_test_gets_only_the_seeds_of_its_fixtures(seeds):
+    with seeds.recording("app", ()):
+        of_app = echo.delay("app").id
+    with seeds.recording("one", ["app"]):
+        of_one = echo.delay("one").id
+    with seeds.recording("two", ["app"]) as torn_down:
+        of_two = echo.delay("two").id
+    found = []
+    for fixtures in ([], ["app"], ["app", "one"], ["app", "one", "two"]):
+        with a_test(seeds, *fixtures) as osp:
+            found.append(ids(osp))
+    seeds.forget(torn_down)
+    assert found == [set(), {of_app}, {of_app, of_one}, {of_app, of_one, of_two}]
+    assert not seeds.rows_for(["two"])
+
+
+@pytest.mark.parametrize(("kind", "result"), [("ask", "expired"), ("sleep", "slept"), ("child", "expired")])
+def test_the_timers_of_a_seed_follow_the_virtual_clock(seeds, web, kind, result):
+    with seeds.recording("seed", ()):
+        run_id = osprotocol.start(waiting, kind)
+    with a_test(seeds, "seed") as osp:
+        assert osp.clock.moment == START
+        osp.clock.advance(DAY_S - PATIENCE_S)
+        assert not osp.get(run_id).status.is_final
+        osp.clock.advance(PATIENCE_S)
+        assert (osp.get(run_id).status, osp.get(run_id).result()) == ("completed", result)
+
+
+def test_a_retry_delay_follows_the_virtual_clock(seeds, web):
+    with seeds.recording("seed", ()):
+        run_id = osprotocol.start(waiting, "retry")
+    with a_test(seeds, "seed") as osp:
+        osp.clock.advance(3600)
+        assert osp.get(run_id).status == "completed"
+
+
+def test_an_ended_run_keeps_its_large_value_and_log_and_repeats_nothing(seeds, web):
+    large = "x" * 600_000
+    with seeds.recording("seed", ()):
+        run = echo.delay(large)
+    with a_test(seeds, "seed") as osp:
+        assert osp.get(run.id).result() == large
+        assert "noted" in str(osp.get(run.id).logs)
+    assert calls == ["x" * 10, "callback"]
+
+
+def test_a_seed_brings_the_runs_that_it_has_started(seeds, web):
+    with seeds.recording("seed", ()):
+        osprotocol.start(waiting, "child")
+    with a_test(seeds, "seed") as osp:
+        assert sorted(run.workflow for run in osp.runs()) == ["seeds.echo", *["seeds.waiting"] * 2]
+
+
+def test_a_message_to_a_seed_is_kept(seeds):
+    @workflow(name="seeds.listening")
+    async def listening(ctx: Context) -> str:
+        return await ctx.wait_for_message("paid", str)
+
+    with seeds.recording("seed", ()):
+        run = osprotocol.blocking().start(listening)
+        run.send("paid", "in full")
+    with a_test(seeds, "seed") as osp:
+        assert osp.get(run.id).result() == "in full"
+
+
+def test_a_pending_seed_begins_with_the_first_call_of_the_test(seeds, monkeypatch):
+    with seeds.recording("seed", ()):
+        run = echo.delay("real")
+    with a_test(seeds, "seed") as osp:
+        monkeypatch.setattr(sys.modules[__name__], "note", lambda text: "mocked")
+        assert osp.get(run.id).result() == "mocked"
+
+
+def test_a_schedule_counts_from_the_virtual_time_without_its_older_pause(seeds):
+    client = osprotocol.blocking()
+    schedule = partial(client.schedule, "hourly", timedelta(hours=1), client.create_run(echo, "tick"))
+    schedule().pause()
+    with seeds.recording("seed", ()):
+        schedule()
+    with a_test(seeds, "seed") as osp:
+        osp.clock.advance(2 * 3600)
+        assert len(ids(osp)) == 2
+
+
+def test_a_seed_is_recent_for_the_application(seeds, web):
+    with seeds.recording("seed", ()):
+        echo.delay("recent")
+    with a_test(seeds, "seed"):
+        recent = osprotocol.blocking().runs(workflow=echo, started_after=datetime.now(UTC) - timedelta(hours=1))
+        assert len(recent.items) == 1
+
+
+def test_a_client_with_a_url_keeps_its_runs_to_itself(seeds):
+    @asynccontextmanager
+    async def with_url(app):
+        async with connect(os.environ["OSP_URL"]):
+            await echo.start("explicit")
+            yield
+
+    with ExitStack() as stack:
+        with seeds.recording("app", ()):
+            stack.enter_context(TestClient(FastAPI(lifespan=with_url)))
+        assert not seeds.rows_for(["app"])
+
+
+SUITE = """
+from contextlib import asynccontextmanager
+import pytest
+from fastapi import FastAPI
+from fastapi.testclient import TestClient
+from osprotocol import connect, workflow
+
+@workflow
+async def refund(ctx) -> str:
+    return (await ctx.wait_for_approval("Refund?", timeout=3600)).outcome
+
+@asynccontextmanager
+async def lifespan(app):
+    async with connect() as client:
+        await client.schedule("daily", "@daily", refund.create_run())
+        yield
+
+@pytest.fixture(scope="session")
+def anyio_backend():
+    return "asyncio"
+
+class TestOnAnotherThread:
+    @pytest.fixture(scope="class")
+    def web(self):
+        with TestClient(FastAPI(lifespan=lifespan)) as web:
+            yield web
+
+    def test_without_the_fixture(self, web):
+        web.portal.call(refund.start)
+
+    @pytest.mark.parametrize("turn", [1, 2])
+    def test_with_it(self, web, osp, turn):
+        osp.clock.advance(86_400)
+        assert [run.labels["schedule"] for run in osp.runs()] == ["daily"]
+
+    def test_without_the_application(self, osp):
+        assert not osp.schedules()
+
+@pytest.mark.anyio
+class TestOnTheLoopOfTheTests:
+    @pytest.fixture(scope="class")
+    async def seeded(self):
+        async with connect() as client:
+            yield client, (await refund.start()).id
+
+    @pytest.mark.parametrize("turn", [1, 2])
+    async def test_with_it(self, seeded, osp, turn):
+        client, run_id = seeded
+        assert [(run.id, run.status) async for run in client.runs()] == [(run_id, "awaiting")]
+        await client.start(refund)
+        osp.clock.advance(3600)
+        assert await (await client.get(run_id)).result == "expired"
+"""
+
+
+@pytest.mark.slow
+def test_pytest_notes_the_fixtures_of_a_wider_scope(tmp_path):
+    (tmp_path / "test_suite.py").write_text(SUITE)
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "pytest_osprotocol", "-p", "anyio.pytest_plugin"]
+    variables = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert "6 passed" in done.stdout, done.stdout
