@@ -10,9 +10,8 @@ from osprotocol._foundation.loggers import keep_enabled as _keep_enabled
 from osprotocol._foundation.version import __version__
 from osprotocol._run import Run
 from osprotocol._saga import Saga
-from osprotocol._script import run
 from osprotocol.codec import StepCodec
-from osprotocol.connect import connect
+from osprotocol.connect import connect, run
 from osprotocol.context import Call, Context, CurrentStep, current_context, current_step
 from osprotocol.errors import OSProtocolError, TerminalError
 from osprotocol.protocol.approval import ApprovalConfig, ApprovalConfigDict

@@ -157,3 +157,17 @@ def test_the_settings_of_django_have_the_variables(folder: Path, program: str) -
     variables = "DJANGO_SETTINGS_MODULE=shop_settings\nOSP_URL=named.db\nSHOP_NAME=corner"
     done = python(*program.split(), "run", "reads.py", "-q", "--env-file", "/dev/stdin", stdin=variables)
     assert (done.stdout, [path.name for path in folder.glob("*.db")]) == ("corner\n", ["named.db"]), done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["-m", "osprotocol", "run", "shop.py:shop_name"],
+        ["-m", "osprotocol", "run", "shop.py:shop_name", "--detach"],
+        ["-c", "import osprotocol, shop; osprotocol.run(shop.shop_name)"],
+        ["-c", "import shop; shop.shop_name.delay(); shop.shop_name.delay()"],
+    ],
+)
+def test_the_creation_of_the_default_file_points_to_the_unread_file_once(words: list[str]) -> None:
+    assert [python(*words).stderr.count("osp --env-file .env") for _ in range(2)] == [1, 0]

@@ -99,3 +99,9 @@ def test_a_file_named_like_a_module_is_that_file(folder: Path) -> None:
 def test_a_name_selects_one_workflow_and_a_file_all_of_its_own(folder: Path, targets, selected) -> None:
     (folder / "one.py").write_text(ONE, encoding="utf-8")
     assert load_selection(targets) == selected
+
+
+def test_a_script_that_runs_its_workflow_on_import_is_told_to_guard_that(osp, folder):
+    (folder / "script.py").write_text("import osprotocol, flow\nosprotocol.run(flow.echo)\n")
+    said = osp("run", "script.py:echo")
+    assert (said.code, "if __name__" in said.err) == (2, True)

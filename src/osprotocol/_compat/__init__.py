@@ -460,13 +460,11 @@ async def raise_if_run_ended(error: errors.RequestClosedError, kind: str, engine
         raise both from None
 
 
-_NOT_DEPRECATED = ""
-"""The advice for a name that has only moved, and that the last release offered at its old path without a warning."""
 _MISMATCH = {"JournalMismatchError": ("_compat", "client.requests(kind='attention'); this error is never raised")}
 _LEDGER = {"LedgerUnreachableError": ("_compat", "StoreError")}
 _OLD_NAMES: dict[str, Mapping[str, tuple[str, str | None]]] = {
     "client": {"current_client": ("_client.current", "the client that connect() returns")},
-    "connect": {"start": ("_blocking", "osprotocol.start"), "run": ("_script", _NOT_DEPRECATED)},
+    "connect": {"start": ("_blocking", "osprotocol.start")},
     "errors": _MISMATCH | _LEDGER,
     "errors.engine": _LEDGER,
     "errors.run": _MISMATCH,
@@ -492,7 +490,7 @@ def forward_old_names(module: str) -> None:
         if name not in old_names:
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
         home, advice = old_names[name]
-        if advice != _NOT_DEPRECATED and not isinstance(name, _Starred):
+        if not isinstance(name, _Starred):
             _deprecated(f"{module}.{name}", advice or f"osprotocol.{home}.{name}")
         return _find(f"{home}.{name}")
 

@@ -17,6 +17,7 @@ from osprotocol._foundation.clock import US_PER_S, to_iso
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.loggers import keep_enabled
 from osprotocol._runtime.failures import printed
+from osprotocol._terminal import text as terminal_text
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.redaction import MASK, is_secret_field, redact_text
 from osprotocol.cli import output
@@ -163,7 +164,7 @@ def log_as_json() -> ExitStack:
     replace(sys, "excepthook", lambda kind, error, stack: _log_uncaught("uncaught exception", kind, error, stack))
     replace(sys, "unraisablehook", _on_unraisable)
     replace(threading, "excepthook", _on_thread_error)
-    replace(output, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
+    replace(terminal_text, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
     replace(process_exit, "format_line", lambda text: _line_of(text.strip(), logging.WARNING))
     # Without a handler of its own, `captureWarnings` would add one that prints nothing.
     warnings, handler = logging.getLogger("py.warnings"), logging.StreamHandler(stream)

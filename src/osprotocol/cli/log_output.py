@@ -13,8 +13,8 @@ import typer
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.root_handler import RootHandler, is_printed
 from osprotocol._runtime.own_logging import loggers_reached
+from osprotocol._terminal import text as terminal_text
 from osprotocol._values.redaction import redact_text
-from osprotocol.cli import output
 from osprotocol.cli.output import clean, say
 
 
@@ -85,7 +85,7 @@ class _StderrHandler(RootHandler):
 
 def show_warnings() -> logging.Handler:
     """Print warnings and errors with a timestamp, unless the loaded program configured logging. Return the handler."""
-    is_json = output.log_line is not None
+    is_json = terminal_text.log_line is not None
     handler = _JsonHandler() if is_json else _StderrHandler("%(asctime)s %(message)s")
     if is_json or not logging.getLogger().handlers:
         logging.getLogger().addHandler(handler)

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import START_STEP
+from osprotocol._terminal.display import own_title
 from osprotocol._text.outlines import Outline
 from osprotocol._text.status import own_pause
-from osprotocol.cli.interactive.display import own_title
 from osprotocol.engine import Engine, EventHead, Filter
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import StepRecord

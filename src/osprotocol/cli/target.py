@@ -19,10 +19,11 @@ from osprotocol._foundation.urls import may_have_password
 from osprotocol.cli import django_project
 from osprotocol.cli.entry_modules import import_and_record, imported_workflows
 from osprotocol.cli.exits import CommandError, ExitCode
-from osprotocol.errors import OSProtocolError
+from osprotocol.errors import BlockingCallError, OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
 
 _CODE = "target"
+_UNGUARDED = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
 
 
 def load_workflow(target: str) -> Workflow[..., Any]:
@@ -148,6 +149,10 @@ def importing(place: str) -> Iterator[None]:
     """Turn what the import of a user's module raises into an error of the command."""
     try:
         yield
+    except BlockingCallError as error:
+        if error.what != "osprotocol.run()":
+            raise
+        raise CommandError(f"cannot import {place}: {_UNGUARDED}", _CODE) from None
     except (OSProtocolError, CommandError):
         raise
     except ModuleNotFoundError as error:
@@ -177,7 +182,7 @@ def _broken(place: str, error: BaseException) -> CommandError:
         where = f" at {error.filename}:{error.lineno}"
     text = error.msg if isinstance(error, SyntaxError) else str(error)
     if isinstance(error, RuntimeError) and "asyncio.run()" in text:
-        text = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
+        text = _UNGUARDED
     if type(error).__name__ == "AppRegistryNotReady" or "settings are not configured" in text:
         return CommandError(f"cannot import {place}: Django is not set up; {django_project.ADVICE}", _CODE)
     return CommandError(f"cannot import {place}: {type(error).__name__}: {text}{where}", _CODE)

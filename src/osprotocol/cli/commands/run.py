@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
 
@@ -10,13 +11,13 @@ import typer
 from osprotocol._definition.parameters import Arguments, named_by_shape
 from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
 from osprotocol._foundation.platform import system
+from osprotocol._terminal.hints import Hints, had_ended, real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.foreground import Foreground
 from osprotocol.cli.interactive.forms import InputEndedError, ask_missing
-from osprotocol.cli.interactive.hints import Hints, had_ended, real_now
 from osprotocol.cli.interactive.interrupted import Choice, Interrupted, ask_about_interrupted
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say
@@ -115,13 +116,11 @@ async def run(
     scripts, and with --answers, --detach, --each, --json or --quiet, it finds the run only by --key.
     """
     workflow, schema = await find_target(session, target)
-    on_timeout = on_timeout.lower()
-    if on_timeout not in ("fail", "cancel", "continue"):
-        raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {on_timeout!r}")
+    attempt_timeout = _timeout_of(timeout, on_timeout)
     queues = chosen_queues(queue, "--queue") if queue else None
     only_starts = detach or each is not None or session.is_remote
     options = RunOptions(
-        timeout=Timeout(ms=duration(timeout, "--timeout"), on_timeout=on_timeout) if timeout else None,  # type: ignore[arg-type]
+        timeout=attempt_timeout,
         retry=retry(retries) if retries else None,
         labels=labels(label or []),
         idempotency_key=key,
@@ -137,15 +136,26 @@ async def run(
     start = _Start(target, workflow, await input_from(session, workflow, schema, words))
     if detach:
         return await _detach(session, start)
-    may_ask = session.interactive and not (quiet or answers or key is not None or session.is_remote)
-    is_repeatable = may_ask or key is not None
-    foreground = Foreground(session, target, workflow, queues, scripted_answers, wait, quiet, is_repeatable)
-    return await _continue_or_start(foreground, start) if may_ask else await foreground.follow(start.send)
+    return await _continue_or_start(Foreground(session, target, workflow, queues, scripted_answers, wait, quiet), start)
+
+
+def _timeout_of(timeout: str | None, on_timeout: str) -> Timeout | None:
+    action = on_timeout.lower()
+    if action not in ("fail", "cancel", "continue"):
+        raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {action!r}")
+    return Timeout(ms=duration(timeout, "--timeout"), on_timeout=action) if timeout else None  # type: ignore[arg-type]
 
 
 async def _continue_or_start(foreground: Foreground, start: _Start) -> int:
-    """Follow an interrupted run with the same input if the user wants that, and otherwise a new run."""
-    match await ask_about_interrupted(foreground.session, start.workflow, start.arguments):
+    """Follow an interrupted run with the same input if the user wants that, and otherwise start the run."""
+    session = foreground.session
+    has_key = start.workflow.run_options.idempotency_key is not None
+    is_attended = session.interactive and not foreground.quiet and foreground.answers is None
+    may_ask = is_attended and not has_key and not session.is_remote  # a server's runs are never interrupted
+    foreground = replace(foreground, is_repeatable=may_ask or has_key)
+    if not may_ask:
+        return await foreground.follow(start.send)
+    match await ask_about_interrupted(session, start.workflow, start.arguments):
         case Interrupted(interrupted, Choice.CONTINUE):
             return await foreground.follow(lambda client: client.get(interrupted.id, start.workflow))
         case Interrupted(interrupted, Choice.RESTART):

@@ -13,10 +13,10 @@ import typer
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
+from osprotocol._terminal.display import log_text, own_title, progress_text
 from osprotocol._text.status import error_line, next_try, state_text
 from osprotocol._values.large import WHOLE_BYTES
 from osprotocol.cli.exits import CommandError
-from osprotocol.cli.interactive.display import log_text, own_title, progress_text
 from osprotocol.cli.interactive.live_text import LiveText
 from osprotocol.cli.output import (
     clean,

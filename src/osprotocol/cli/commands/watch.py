@@ -7,8 +7,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from osprotocol._foundation import limits
+from osprotocol._terminal.display import count_text, progress_text
 from osprotocol._text.status import state_text
-from osprotocol.cli.interactive.display import count_text, progress_text
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, on_terminal, to_json, when, write
 from osprotocol.cli.registry import RunFilter, command

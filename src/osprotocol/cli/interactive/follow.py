@@ -10,12 +10,12 @@ from typing import Any, NoReturn
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import debugger
 from osprotocol._foundation.tasks import cancel_all
+from osprotocol._terminal.display import Display
+from osprotocol._terminal.hints import Hints
+from osprotocol._terminal.running_steps import RunningSteps
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
-from osprotocol.cli.interactive.display import Display
 from osprotocol.cli.interactive.forms import InputEndedError, ask_request, votes_and_expiry_text
-from osprotocol.cli.interactive.hints import Hints
-from osprotocol.cli.interactive.running_steps import RunningSteps
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, say

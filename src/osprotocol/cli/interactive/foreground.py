@@ -10,12 +10,12 @@ from functools import partial
 from typing import Any
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._terminal.display import Bar, Display, Lines, can_show_bar
+from osprotocol._terminal.hints import Hints, had_ended, real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.interactive.answers import Answers
-from osprotocol.cli.interactive.display import Bar, Display, Lines, can_show_bar
 from osprotocol.cli.interactive.follow import DetachedError, Follower
-from osprotocol.cli.interactive.hints import Hints, had_ended, real_now
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import BackgroundLogHandler
 from osprotocol.cli.output import clean, say, to_json, write, write_value

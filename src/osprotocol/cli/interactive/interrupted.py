@@ -10,8 +10,8 @@ from osprotocol._client.responder import execute
 from osprotocol._definition.parameters import Arguments
 from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
+from osprotocol._terminal.display import count_text
 from osprotocol._text.status import state_text
-from osprotocol.cli.interactive.display import count_text
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, duration, say, so_far
 from osprotocol.cli.session import Session, embedded_engine_of

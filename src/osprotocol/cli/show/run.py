@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.holds import is_about_undo
+from osprotocol._terminal.display import own_title, progress_text
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.outlines import count_activities
 from osprotocol._text.status import awaited, failed_try, note_of, starters_text, state_text
-from osprotocol.cli.interactive.display import own_title, progress_text
 from osprotocol.cli.output import (
     clean,
     for_terminal,

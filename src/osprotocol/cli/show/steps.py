@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from osprotocol._terminal.display import progress_text
 from osprotocol._text.outlines import UNFINISHED, Outline
-from osprotocol.cli.interactive.display import progress_text
 from osprotocol.cli.output import duration, short, so_far, to_json, write, write_table
 from osprotocol.protocol.events import StepRecord
 

@@ -1,5 +1,7 @@
 """The line of the progress bar shares the terminal with the program's own output."""
 
+# ruff: noqa: T201 - printing is what is tested
+
 import io
 import logging
 import sys
@@ -7,7 +9,7 @@ import sys
 import pytest
 
 from osprotocol._foundation.platform import system
-from osprotocol.cli.interactive.status_line import StatusLine
+from osprotocol._terminal.status_line import StatusLine
 
 
 class Screen(io.StringIO):

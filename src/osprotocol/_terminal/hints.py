@@ -10,7 +10,7 @@ from osprotocol._foundation.platform import system
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
 from osprotocol._lifecycle.interrupts import is_interrupt, is_untyped_interrupt
-from osprotocol.cli.output import clean, duration, instant, short, so_far
+from osprotocol._terminal.text import clean, duration, instant, short, so_far
 from osprotocol.errors import _prices
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus

@@ -10,9 +10,9 @@ from textwrap import indent
 from typing import TYPE_CHECKING
 
 from osprotocol._foundation import debugger
+from osprotocol._terminal.status_line import StatusLine
+from osprotocol._terminal.text import clean, duration, for_terminal, is_terminal, say, so_far
 from osprotocol._text.status import state_text
-from osprotocol.cli.interactive.status_line import StatusLine
-from osprotocol.cli.output import clean, duration, for_terminal, is_terminal, say, so_far
 from osprotocol.protocol.events import LogLine, StepRecord
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words

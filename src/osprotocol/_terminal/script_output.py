@@ -16,11 +16,11 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.platform import system
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._foundation.urls import address_in_environment, is_server
+from osprotocol._terminal.display import Bar, Display, can_show_bar
+from osprotocol._terminal.hints import Hints, had_ended, real_now
+from osprotocol._terminal.running_steps import RunningSteps
+from osprotocol._terminal.text import clean, is_terminal, say
 from osprotocol._text.status import is_pause
-from osprotocol.cli.interactive.display import Bar, Display, can_show_bar
-from osprotocol.cli.interactive.hints import Hints, had_ended, real_now
-from osprotocol.cli.interactive.running_steps import RunningSteps
-from osprotocol.cli.output import clean, is_terminal, say
 from osprotocol.client import Client
 from osprotocol.errors import OSProtocolError, RunCancelledError, RunFailedError
 from osprotocol.execution import Execution

@@ -12,7 +12,7 @@ from typing import Any, TextIO
 
 from osprotocol._foundation import debugger
 from osprotocol._foundation.platform import system
-from osprotocol.cli.output import is_terminal
+from osprotocol._terminal.text import is_terminal
 
 _ERASE = "\r\x1b[2K"
 _STDERR = 2
