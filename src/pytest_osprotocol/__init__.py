@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
+from functools import cache
 from typing import TYPE_CHECKING
 
+import pluggy
 import pytest
 
 if TYPE_CHECKING:
@@ -14,21 +16,20 @@ if TYPE_CHECKING:
 
 _DATABASE_FIXTURES = ("db", "transactional_db")
 """Of pytest-django."""
-_SEEDS: pytest.StashKey[Seeds | None] = pytest.StashKey()
+_hookimpl = pluggy.HookimplMarker("pytest")
 
 
+@cache
 def _seeds_of(session: pytest.Session) -> Seeds | None:
     """Return the seeds of a session; None if none of its tests has the fixture."""
-    if _SEEDS not in session.stash:
-        session.stash[_SEEDS] = None
-        if any("_osp_fixture" in getattr(item, "fixturenames", ()) for item in session.items):
-            from osprotocol.testing._seeds import Seeds
+    if not any("_osp_fixture" in getattr(item, "fixturenames", ()) for item in session.items):
+        return None
+    from osprotocol.testing._seeds import Seeds
 
-            session.stash[_SEEDS] = Seeds()
-    return session.stash[_SEEDS]
+    return Seeds()
 
 
-@pytest.hookimpl(hookwrapper=True)
+@_hookimpl(hookwrapper=True)
 def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest) -> Generator[None]:
     """Note the runs and schedules that a fixture of a wider scope creates."""
     seeds = None if fixturedef.scope == "function" else _seeds_of(request.session)

@@ -149,6 +149,30 @@ def test_a_test_gets_only_the_seeds_of_its_fixtures(seeds):
     assert not seeds.rows_for(["two"])
 
 
+def test_a_fixture_that_is_set_up_again_keeps_the_run_of_its_key(seeds):
+    for _ in range(2):
+        with seeds.recording("app", ()) as seed:
+            run = echo.with_options(key="warm-up").delay("once")
+        with a_test(seeds, "app") as osp:
+            assert ids(osp) == {run.id}
+        seeds.forget(seed)
+
+
+def test_a_later_fixture_passes_on_its_own_changes_but_not_those_of_tests(seeds, web):
+    client = osprotocol.blocking()
+    with seeds.recording("app", ()):
+        first, second = client.start(waiting, "ask"), client.start(waiting, "ask")
+    first.cancel()  # a test without the fixture
+    first.wait()
+    retry = first.retry()
+    retry.cancel()
+    retry.wait()
+    with seeds.recording("later", ["app"]):
+        second.approve()
+    with a_test(seeds, "app", "later") as osp:
+        assert {run.id: run.status for run in osp.runs()} == {first.id: "awaiting", second.id: "completed"}
+
+
 @pytest.mark.parametrize(("kind", "result"), [("ask", "expired"), ("sleep", "slept"), ("child", "expired")])
 def test_the_timers_of_a_seed_follow_the_virtual_clock(seeds, web, kind, result):
     with seeds.recording("seed", ()):

@@ -180,7 +180,8 @@ class Applications:
             return engine
         if here := [known for known in current.all_connected() if known.loop is loop]:
             return here[-1].engine
-        if member is not self._clock.own or _is_in_run():
+        is_other_application = member is not self._clock.own and member.loop.is_running()
+        if is_other_application or _is_in_run():
             return engine  # the start fails, as it would outside a test
         if loop not in self._opening_by_loop:
             self._opening_by_loop[loop] = start_task(self._open_for_loop())

@@ -65,11 +65,14 @@ class Created:
         return run["id"] in self.at_by_run or (asked_at is not None and asked_at <= run["created_at"])
 
 
-def read_rows(database: Any, created: Created) -> Rows:
-    """Return what was created in a file, or in PostgreSQL at an `Address`, with all that belongs to it."""
+def read_rows(database: Any, created: Created, changed_since: int) -> Rows:
+    """Return what was created in a file, or in PostgreSQL at an `Address`, with all that belongs to it.
+
+    Of the runs, it has only the families that have changed since that instant. An earlier copy has the others.
+    """
     with _snapshot_of_file(database) if isinstance(database, Path) else _snapshot_of_schema(database) as select:
         is_recent = f">= {created.first_at - _CLOCK_SLACK_US}"
-        runs = _families(select("runs", f"created_at {is_recent}"), created)
+        runs = _changed_families(select("runs", f"created_at {is_recent}"), created, changed_since)
         keys = [run["key"] for run in runs]
         rows = {"runs": runs} | {table: select(table, _among("run", keys)) for table in _TABLES_OF_A_RUN}
         ids, taken = {run["id"] for run in runs}, {row["message"] for row in rows["taken"]}
@@ -84,18 +87,19 @@ def read_rows(database: Any, created: Created) -> Rows:
     return rows
 
 
-def _families(runs: list[Row], created: Created) -> list[Row]:
-    """Return the created runs with their children, the runs that they started, and their retries and forks."""
-    run_by_id: dict[str, Row] = {}
-    while True:
-        found = {
-            run["id"]: run
-            for run in runs
-            if created.has_started(run) or not run_by_id.keys().isdisjoint(_sources_of(run))
-        }
-        if len(found) == len(run_by_id):
-            return list(found.values())
-        run_by_id = found
+def _changed_families(runs: list[Row], created: Created, since: int) -> list[Row]:
+    """Return some created runs with their children, the runs that they started, and their retries and forks."""
+    root_by_id = {run["id"]: run["id"] for run in runs if created.has_started(run)}
+    while relatives := {
+        run["id"]: root_by_id[source]
+        for run in runs
+        for source in _sources_of(run)
+        if run["id"] not in root_by_id and source in root_by_id
+    }:
+        root_by_id |= relatives
+    family_runs = [run for run in runs if run["id"] in root_by_id]
+    changed_roots = {root_by_id[run["id"]] for run in family_runs if run["updated_at"] >= since}
+    return [run for run in family_runs if root_by_id[run["id"]] in changed_roots]
 
 
 def _sources_of(run: Row) -> tuple[str | None, ...]:

@@ -49,16 +49,19 @@ class _Creation(NamedTuple):
 
 @dataclass(eq=False)
 class Seed:
-    """What one fixture has created, together with the fixtures that it uses.
+    """What one fixture has created, and what it has changed of the creations of the fixtures that it uses.
 
     Attributes:
         includes: the seeds of the fixtures that it uses, directly or not.
+        began_at: when its set-up began.
+        creations: also those of the fixtures that it uses.
         database: where its `rows` are from.
         rows: they are in virtual time. None if there is nothing to copy.
     """
 
     fixture: str
     includes: set[Seed]
+    began_at: int
     creations: list[_Creation] = field(default_factory=list)
     database: Any = None
     rows: Any = None
@@ -70,12 +73,13 @@ class Seeds:
     def __init__(self) -> None:
         self._seeds: list[Seed] = []
         self._recording: list[Seed] = []
+        self._first_at_by_keyed_run: dict[tuple[object, str], int] = {}
 
     @contextmanager
     def recording(self, fixture: str, uses: Collection[str]) -> Iterator[Seed]:
         """Note what is created during the set-up of a fixture, which uses the fixtures of these names."""
         used = [seed for seed in self._seeds if seed.fixture in uses]
-        seed = Seed(fixture, {inner for outer in used for inner in (outer, *outer.includes)})
+        seed = Seed(fixture, {inner for outer in used for inner in (outer, *outer.includes)}, SystemClock().now())
         seed.creations = list(dict.fromkeys(creation for outer in used for creation in outer.creations))
         self._recording.append(seed)
         before, creations.listener = creations.listener, self._note
@@ -96,11 +100,16 @@ class Seeds:
     def rows_for(self, fixtures: Collection[str]) -> list[Any]:
         """Return the copies for a test that uses the fixtures of these names, the oldest first."""
         used = [seed for seed in self._seeds if seed.fixture in fixtures and seed.rows is not None]
-        included = {inner for seed in used for inner in seed.includes}
         # A client that cannot switch to the test's database still has its runs.
         staying = [known.client for known in current.all_connected() if not can_adopt(known)]
         moving = [seed for seed in used if all(creation.client not in staying for creation in seed.creations)]
-        return [seed.rows for seed in moving if seed not in included and seed.database == moving[-1].database]
+        included = {inner for seed in moving for inner in seed.includes}
+        # A later copy has all schedules that the fixture did not delete.
+        return [
+            seed.rows | {"schedules": []} if seed in included else seed.rows
+            for seed in moving
+            if seed.database == moving[-1].database
+        ]
 
     def _note(self, writer: Any, kind: creations.CreationKind, name: str) -> None:
         store = writer._store
@@ -108,9 +117,13 @@ class Seeds:
         known = owners[0] if owners else current.connected()  # a blocking call has followed that one
         is_default = known is None or getattr(known.client, "_has_default_database", False)
         if is_default and isinstance(store.clock, SystemClock):
-            creation = _Creation(kind, name, store.clock.now(), store.path or store.address, known and known.client)
+            database, at = store.path or store.address, store.clock.now()
+            if kind == "run with key":  # a fixture that is set up again finds the run of its first set-up
+                at = self._first_at_by_keyed_run.setdefault((database, name), at)
+            creation = _Creation(kind, name, at, database, known and known.client)
             for seed in self._recording.copy():  # a fixture may request another one during its set-up
                 seed.creations.append(creation)
+                seed.began_at = min(seed.began_at, at)  # also, PostgreSQL's clock may be behind ours
 
 
 def _take_copy(seed: Seed) -> None:
@@ -127,7 +140,7 @@ def _take_copy(seed: Seed) -> None:
     for known in filter(can_adopt, current.all_connected()):
         call_on_loop(known, partial(_let_runs_rest, known.engine))
     try:
-        seed.rows = read_rows(seed.database, created)
+        seed.rows = read_rows(seed.database, created, seed.began_at)
     except EngineError as error:  # the set-up may have removed its database, and its tests may not need the runs
         _log.warning(
             "tests with the fixture osp lack the runs that the fixture %s has created: %s", seed.fixture, error

@@ -18,7 +18,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from osprotocol._blocking.background import background
+from osprotocol._blocking.background import background, close_clients
 from osprotocol._blocking.call import Call
 from osprotocol._blocking.client import BlockingClient
 from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
@@ -270,6 +270,7 @@ def _open(test_thread: int, seeds: Sequence[Any]) -> Iterator[tuple[BlockingVirt
         stack.callback(route_by_client.pop, client)
         applications = Applications(client, clock, test_thread)
         stack.callback(applications.close)
+        stack.callback(close_clients, client._target)  # the loop that they share with the client cannot wait for them
         if lender is not None:
             stack.enter_context(lender.committing_blocks(route.catch_up))
         yield BlockingVirtualClient(route, client), applications
