@@ -105,3 +105,8 @@ def test_a_script_that_runs_its_workflow_on_import_is_told_to_guard_that(osp, fo
     (folder / "script.py").write_text("import osprotocol, flow\nosprotocol.run(flow.echo)\n")
     said = osp("run", "script.py:echo")
     assert (said.code, "if __name__" in said.err) == (2, True)
+
+
+def test_a_script_that_parses_arguments_on_import_is_told_to_guard_that(osp, folder):
+    (folder / "script.py").write_text("import argparse\nargparse.ArgumentParser().parse_args(['--run'])\n")
+    assert "if __name__" in osp("run", "script.py").err

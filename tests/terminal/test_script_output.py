@@ -73,6 +73,7 @@ async def works(ctx: Context) -> str:
 @workflow
 async def prompts(ctx: Context) -> str:
     await ctx.step(wait_for_file, "go")
+    ctx.report_progress(1, 2)
     return await ctx.step(ask_name)
 
 @step
@@ -122,7 +123,7 @@ def finished(folder, *words):
 
 def words_in(hint):
     """Return the arguments of the command in a hint."""
-    return shlex.split(re.search(r"with: osp (.*?)(  \(|$)", hint, re.MULTILINE)[1])
+    return shlex.split(re.search(r"with: osp (.*)$", hint, re.MULTILINE)[1])
 
 
 @pytest.mark.parametrize("words", ["asks", "grandchild_asks", "asks_while_working", "asks log", "asks url"])
@@ -188,9 +189,15 @@ def test_the_command_that_ctrl_c_prints_continues_the_run(folder):
 
 
 def test_a_script_with_a_key_continues_when_it_is_run_again(folder):
-    assert "run this script again" in interrupted(folder, "key")
+    assert "when you repeat this script" in interrupted(folder, "key")
     assert finished(folder, "works", "key").stdout == "done\n"
     assert (folder / "effects").read_text() == "once"
+
+
+def test_in_a_terminal_the_traceback_ends_with_the_retry(folder):
+    with OnTerminal(folder, "fails", program=PYTHON) as terminal:
+        assert terminal.end() == 1
+    assert words_in(terminal.text.splitlines()[-2])[2:] == ["--run", "script.py:fails"]
 
 
 def test_a_script_that_catches_ctrl_c_still_sees_later_failures(folder):

@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from osprotocol import Context, testing, workflow
 from osprotocol._foundation.platform import system
 from osprotocol._terminal.status_line import StatusLine
 
@@ -76,6 +77,26 @@ def test_code_that_takes_the_descriptor_has_the_terminal_until_it_is_reclaimed(t
         line.reclaim()
         line.set("bar 3")
         assert screen.lines == ["bar 3"]
+
+
+async def test_a_step_that_takes_the_descriptor_has_the_terminal_until_it_ends(terminal):
+    screen, line = terminal()
+
+    async def prompt():
+        sys.stdout.fileno()
+        line.reclaim()
+        line.set("bar")
+        return screen.lines
+
+    @workflow
+    async def prompting(ctx: Context):
+        return await ctx.step(prompt)
+
+    with line.opened():
+        async with testing.connect() as client:
+            assert await (await client.start(prompting)).result == [""]
+        line.set("bar 2")
+        assert screen.lines == ["bar 2"]
 
 
 @pytest.mark.parametrize("reason", ["is_background_job", "hides_typed_line"])

@@ -15,6 +15,7 @@ from fastapi.testclient import TestClient
 import osprotocol
 from osprotocol import Context, Retry, connect, step, task, workflow
 from osprotocol._blocking.background import close_clients
+from osprotocol.testing._seed_rows import _KEY_BY_TABLE, _columns_by_table
 from osprotocol.testing._seeds import Seeds
 from osprotocol.testing.blocking import _Fixture
 from osprotocol.testing.clock import START
@@ -324,3 +325,10 @@ def test_pytest_notes_the_fixtures_of_a_wider_scope(tmp_path):
     variables = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True, timeout=PATIENCE_S)
     assert "6 passed" in done.stdout, done.stdout
+
+
+def test_a_new_table_of_runs_is_copied_or_left_out_on_purpose():
+    filled_by_triggers, live_only = {"labels"}, {"parts"}
+    of_a_server = {"replies", "audit", "audit_texts", "deliveries", "notifications"}
+    of_runs = {table for table, columns in _columns_by_table().items() if "run" in columns}
+    assert of_runs - _KEY_BY_TABLE.keys() == filled_by_triggers | live_only | of_a_server

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import threading
 from collections.abc import Iterator, Sequence
@@ -14,7 +15,6 @@ from osprotocol._terminal.status_line import StatusLine
 from osprotocol._terminal.text import clean, duration, for_terminal, is_terminal, say, so_far
 from osprotocol._text.status import state_text
 from osprotocol.protocol.events import LogLine, StepRecord
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
 
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 _STEPS_SHOWN = 2
 _REDRAW_S = 0.1
+_FRAME = re.compile(r'File ".*", line \d+')
 
 
 class Display:
@@ -71,8 +72,9 @@ class Bar(Display):
         self._task = self._progress.add_task("", total=None, count="")
         self._line = StatusLine()
         self._lock = threading.Lock()
-        self._shown: tuple[RunStatus, ExecutionProgress] | None = None
+        self._is_shown = False
         self._was_hidden = False
+        self._shown_tracebacks: set[tuple[str | None, tuple[str, ...]]] = set()
 
     @contextmanager
     def opened(self) -> Iterator[None]:
@@ -91,7 +93,7 @@ class Bar(Display):
     def _animate(self, closed: threading.Event) -> None:
         while not closed.wait(_REDRAW_S):
             with self._lock:
-                if self._shown is not None:
+                if self._is_shown:
                     self._draw()
 
     def _draw(self) -> None:
@@ -117,21 +119,26 @@ class Bar(Display):
             count=count_text(run.progress),
         )
         with self._lock:
-            before, self._shown = self._shown, (run.status, run.progress)
-            if before is None:
-                self._line.reclaim(is_line_ended=self._was_hidden)  # it was hidden for a prompt, which has ended
+            is_returning, self._is_shown = not self._is_shown, True
+            self._line.reclaim(is_line_ended=is_returning and self._was_hidden)  # it is hidden for our own prompts
+            if is_returning:
                 self._draw()
-            elif before != self._shown:
-                self._line.reclaim()  # the code that took the terminal has got further
 
     def log(self, line: LogLine) -> None:
-        """Write the log line above the bar."""
+        """Write the log line above the bar. If many items fail in the same place, only the first has its traceback."""
+        if isinstance(traceback := line.fields.get("traceback"), str):
+            place = line.step, tuple(_FRAME.findall(traceback))
+            if place in self._shown_tracebacks:
+                fields = {name: value for name, value in line.fields.items() if name != "traceback"}
+                line = line.model_copy(update={"fields": fields})
+            self._shown_tracebacks.add(place)
         say(log_text(line))
 
     def hide(self) -> None:
         """Remove the bar."""
         with self._lock:
-            self._shown, self._was_hidden = None, True
+            self._is_shown = False
+            self._was_hidden = True
             self._line.set("")
 
 

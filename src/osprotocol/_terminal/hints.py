@@ -29,6 +29,22 @@ def had_ended(run: RunSnapshot, started_at: datetime) -> bool:
     return run.idempotency_key is not None and run.ended_at is not None and run.ended_at < started_at
 
 
+def _answers_to(request: Request) -> tuple[str, str | None]:
+    """Return the arguments of `osp` that answer a request, and a text about the other answers."""
+    if request.kind == "approval":
+        by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
+        return f"approve {request.id}{by}", f"or: reject {request.id}{by}"
+    if is_interrupt(request):
+        by = " --by NAME" if request.approvers else ""
+        other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
+        return f"approve {request.id}{by}", f"True; for False: reject {request.id}{by}{other}"
+    if is_about_rejection(request.kind, request.payload):
+        return f"cancel {request.run_id}", f"to continue anyway: respond {request.id} retry"
+    if is_about_undo(request.kind, request.payload):
+        return f"respond {request.id} retry", f"or skip; first see: show {request.id}"
+    return f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}", None
+
+
 @dataclass(frozen=True)
 class Hints:
     """Words the hints for the runs of one database and target.
@@ -49,25 +65,16 @@ class Hints:
         """Return a command line that uses the same database."""
         return f"{self.prefix} {arguments}{self.suffix}"
 
-    def open_request(self, request: Request) -> str:
-        """Return the question of an open request, and how to answer it."""
+    def open_request(self, request: Request, *, gap: str = "  ") -> str:
+        """Return the question of an open request, and the `answer` to it."""
         question = short(" ".join(request.prompt.split()), _PROMPT_CHARACTERS)
-        return f"run {request.run_id} is waiting for {request.kind} {question!r}; answer with: {self.answer(request)}"
+        answer = self.answer(request, gap=gap)
+        return f"run {request.run_id} is waiting for {request.kind} {question!r}; answer with: {answer}"
 
-    def answer(self, request: Request) -> str:
-        """Return the command that answers a request, and its alternatives."""
-        if request.kind == "approval":
-            by = " --by NAME" if request.approvers or request.required_approvals > 1 else ""
-            return self.command(f"approve {request.id}{by}") + f"  (or: reject {request.id}{by})"
-        if is_interrupt(request):
-            by = " --by NAME" if request.approvers else ""
-            other = f"; or: respond {request.id} VALUE{by}" if is_untyped_interrupt(request) else ""
-            return self.command(f"approve {request.id}{by}") + f"  (True; for False: reject {request.id}{by}{other})"
-        if is_about_rejection(request.kind, request.payload):
-            return self.command(f"cancel {request.run_id}") + f"  (to continue anyway: respond {request.id} retry)"
-        if is_about_undo(request.kind, request.payload):
-            return self.command(f"respond {request.id} retry") + f"  (or skip; first see: show {request.id})"
-        return self.command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")
+    def answer(self, request: Request, *, gap: str = "  ") -> str:
+        """Return the command that answers a request, and after the `gap` its alternatives."""
+        arguments, alternatives = _answers_to(request)
+        return self.command(arguments) + (f"{gap}({alternatives})" if alternatives else "")
 
     def awaited_message(self, run: RunSnapshot, wait: Waiting) -> str | None:
         """Return which message a run or its child awaits, and how to send it; None for a call, which programs make."""
@@ -76,13 +83,21 @@ class Hints:
         send = self.command(f"send {wait.prompt} VALUE --key {system.quote(wait.key or '')}")
         return f"run {wait.run_id or run.id} is waiting for message {wait.prompt!r}; send it with: {send}"
 
-    def continuation(self, run: RunSnapshot) -> str:
-        """Return how a run continues after this process has left it, starting with resuming it if it is paused."""
+    def continuation(self, run: RunSnapshot, *, repeat: str | None = None) -> str:
+        """Return how a run continues after this process has left it, starting with resuming it if it is paused.
+
+        Args:
+            run: the unfinished run.
+            repeat: what the user can simply repeat, because that finds this run again: "command" or "script".
+        """
         if self.is_remote:
             return f"continues on the server; see it with: {self.command(f'show {run.id}')}"
         paused = [wait.run_id or run.id for wait in run.waiting_on if wait.kind == "paused"]
         arguments = [f"resume {run_id}" for run_id in paused] + [f"worker {system.quote(self.target)}"]
-        return f"continues with: {'  and then: '.join(map(self.command, arguments))}"
+        in_worker = f"continues with: {'  and then: '.join(map(self.command, arguments))}"
+        if repeat is None or paused:
+            return in_worker
+        return f"continues when you repeat this {repeat}\n  in a worker instead, it {in_worker}"
 
     def failure(self, run: RunSnapshot) -> str:
         """Return what to do about a run that has just failed."""

@@ -22,7 +22,7 @@ from osprotocol._terminal.running_steps import RunningSteps
 from osprotocol._terminal.text import clean, is_terminal, say
 from osprotocol._text.status import is_pause
 from osprotocol.client import Client
-from osprotocol.errors import OSProtocolError, RunCancelledError, RunFailedError
+from osprotocol.errors import OSProtocolError, RunFailedError
 from osprotocol.execution import Execution
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
@@ -59,9 +59,11 @@ class ScriptOutput:
         try:
             async with self._watching(client, execution, hints):
                 yield
-        except (RunFailedError, RunCancelledError):
-            if execution.status is RunStatus.FAILED and not is_old and is_terminal(sys.stderr):
-                _say(hints.failure(execution.snapshot))
+        except RunFailedError as error:
+            if is_terminal(sys.stderr):
+                error.add_note(
+                    hints.failure(execution.snapshot)
+                )  # the traceback would scroll a printed hint away
             raise
         except asyncio.CancelledError:  # asyncio's reaction to Ctrl-C
             with suppress(OSProtocolError):  # the interrupt matters more than a database that is gone
@@ -136,17 +138,19 @@ async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hint
     request = await engine_of(client).find_request(wait.request_id)
     if request.status != "open":
         return None
+    text = hints.open_request(request, gap="\n  ")  # the command ends its line, so that it can be pasted
     if request.payload is None:
-        return hints.open_request(request)
-    return f"{hints.open_request(request)}\n  first see its details with: {hints.command(f'show {request.id}')}"
+        return text
+    return f"{text}\n  first see its details with: {hints.command(f'show {request.id}')}"
 
 
 def _interruption(run: RunSnapshot, hints: Hints) -> str:
     """Return how to continue a run that the script leaves."""
-    text = f"\nrun {run.id} is {run.status.value}; it {hints.continuation(run)}"
-    if run.idempotency_key is not None:
-        return f"{text}\nto continue it here, run this script again"
-    return f"{text}\nthis script would start a second run; with with_options(key=...), it would continue its first"
+    has_key = run.idempotency_key is not None
+    text = f"\nrun {run.id} is {run.status.value}; it {hints.continuation(run, repeat='script' if has_key else None)}"
+    if has_key:
+        return text
+    return f"{text}\n  a repeated script starts a second run, unless it has a key: with_options(key=...)"
 
 
 def _hints_for(client: Client, workflow: Workflow[..., Any]) -> Hints:

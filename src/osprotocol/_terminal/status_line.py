@@ -13,6 +13,8 @@ from typing import Any, TextIO
 from osprotocol._foundation import debugger
 from osprotocol._foundation.platform import system
 from osprotocol._terminal.text import is_terminal
+from osprotocol.context import CurrentStep
+from osprotocol.workflow import running
 
 _ERASE = "\r\x1b[2K"
 _STDERR = 2
@@ -34,7 +36,7 @@ class StatusLine:
         self._text = ""
         self._is_drawn = False
         self._has_open_line = False
-        self._is_lent = False
+        self._borrowers: set[object] = set()
 
     @contextmanager
     def opened(self) -> Iterator[None]:
@@ -60,9 +62,13 @@ class StatusLine:
                 self._erase()
 
     def reclaim(self, *, is_line_ended: bool = False) -> None:
-        """Draw again although the program has taken a descriptor, or left a line open that the user has ended."""
+        """Take the terminal back from all code but running steps. Call it on the event loop, which that code blocks.
+
+        Args:
+            is_line_ended: the user has ended a line that the program left open, by answering its prompt.
+        """
         with self._lock:
-            self._is_lent = False
+            self._borrowers = set(filter(_is_running_step, self._borrowers))
             if is_line_ended:
                 self._has_open_line = False
 
@@ -87,14 +93,18 @@ class StatusLine:
         if os.getpid() == self._pid and not debugger.is_caller():
             with self._lock:
                 self._erase()
-                self._is_lent = True
+                self._borrowers.add(running.get())
         return fileno()
+
+    def _is_lent(self) -> bool:
+        self._borrowers = {code for code in self._borrowers if not _is_ended_step(code)}
+        return bool(self._borrowers)
 
     def _draw(self) -> None:
         is_prompting = not self._never_echoes and system.hides_typed_line(_STDERR)
         if is_prompting or system.is_background_job(_STDERR):
             self._is_drawn = False  # erasing the line would now erase the other program's prompt
-        elif not self._has_open_line and not self._is_lent:
+        elif not self._has_open_line and not self._is_lent():
             self._send(_ERASE + self._text)
             self._is_drawn = True
 
@@ -107,6 +117,14 @@ class StatusLine:
         with suppress(OSError, ValueError):  # the terminal is gone, or the stream is closed
             self._write(text)
             self._terminal.flush()
+
+
+def _is_ended_step(code: object) -> bool:
+    return getattr(code, "_is_over", False)
+
+
+def _is_running_step(code: object) -> bool:
+    return isinstance(code, CurrentStep) and not _is_ended_step(code)
 
 
 @contextmanager

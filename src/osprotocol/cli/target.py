@@ -183,6 +183,8 @@ def _broken(place: str, error: BaseException) -> CommandError:
     text = error.msg if isinstance(error, SyntaxError) else str(error)
     if isinstance(error, RuntimeError) and "asyncio.run()" in text:
         text = _UNGUARDED
+    elif isinstance(error, SystemExit) and error.code == ExitCode.USAGE:  # argparse has read the options of `osp`
+        text, where = f"{text}; {_UNGUARDED}", ""
     if type(error).__name__ == "AppRegistryNotReady" or "settings are not configured" in text:
         return CommandError(f"cannot import {place}: Django is not set up; {django_project.ADVICE}", _CODE)
     return CommandError(f"cannot import {place}: {type(error).__name__}: {text}{where}", _CODE)

@@ -27,6 +27,7 @@ async def work(name: str) -> None:
 @workflow
 async def load(ctx: Context, name: str{more}) -> str:
     await ctx.step(work, name)
+    ctx.log("worked")
     await ctx.wait_for_message("go")
     return name
 
@@ -89,6 +90,13 @@ def test_the_interrupted_run_continues_without_a_second_one(osp, folder, typed, 
     typed.append(line)
     said = osp(*LOAD)
     assert (said.code, said.out, effects(folder), statuses(osp)) == (0, "a\n", ["a"], ["completed"])
+
+
+def test_the_old_log_is_not_shown_again(osp, typed):
+    osp(*LOAD)
+    assert "worked" in osp("logs", osp("list", "--json").json["id"]).out
+    typed.append("y")
+    assert "worked" not in osp(*LOAD).err
 
 
 def test_a_new_run_starts_beside_it_on_request(osp, folder, typed):

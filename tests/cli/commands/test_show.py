@@ -34,6 +34,10 @@ async def many_bad(ctx: Context):
     return await ctx.map(parse, files(range(0, 100, 2)), finish=True)
 
 @workflow
+async def one_other(ctx: Context):
+    return await ctx.map(parse, [*files(range(50)), None], finish=True)
+
+@workflow
 async def collected(ctx: Context):
     await ctx.map(parse_task, files([97]), return_exceptions=True)
 
@@ -94,6 +98,10 @@ def test_completed_items_are_summed_up_and_a_failed_one_keeps_its_row(run, show_
 def test_a_long_input_and_result_say_how_to_see_them(run, show_in_terminal):
     shown = show_in_terminal(run("good"))
     assert ("--value input' prints all" in shown, "--value result' prints all" in shown) == (True, True)
+
+
+def test_a_frequent_error_does_not_hide_a_rare_one(run, show_in_terminal):
+    assert "item [100] (parse: TypeError" in show_in_terminal(run("one_other"))
 
 
 def test_all_lists_every_step_and_failed_item(run, show_in_terminal):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, NoReturn, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -114,6 +114,9 @@ class System(Protocol):
 
         Call it on the main thread, while the loop runs.
         """
+
+    def replace_process(self, command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
+        """Execute another program instead of this one, for whoever waits for this process."""
 
     # ------------------------------------------------------------------ the terminal
 

@@ -14,6 +14,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
+from typing import NoReturn
 
 from osprotocol._foundation.systems.interface import Access, Supervised
 
@@ -204,6 +205,10 @@ def heed_supervisor() -> None:
 
 def silence_signal_wakeups() -> None:
     """Keep the warning: asyncio receives its signals through this socket, so a failed write loses one."""
+
+
+def replace_process(command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
+    os.execve(command[0], list(command), environment)
 
 
 # ---------------------------------------------------------------------- the terminal

@@ -17,6 +17,7 @@ import unicodedata
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import ExitStack, aclosing
 from pathlib import Path
+from typing import NoReturn
 
 from osprotocol._foundation.systems import win32
 from osprotocol._foundation.systems.interface import Access, Supervised
@@ -189,6 +190,12 @@ def silence_signal_wakeups() -> None:
     # Either way the loop wakes, and the signal's handler runs.
     descriptor = signal.set_wakeup_fd(-1)
     signal.set_wakeup_fd(descriptor, warn_on_full_buffer=False)
+
+
+def replace_process(command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
+    # `execve` would return to the shell at once. Ctrl-C reaches the child too, which decides when to stop.
+    signal.signal(signal.SIGINT, lambda *_: None)
+    raise SystemExit(subprocess.call(command, env=environment))
 
 
 # ---------------------------------------------------------------------- the terminal

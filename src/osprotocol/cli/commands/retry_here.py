@@ -8,7 +8,7 @@ from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._foundation.platform import system
 from osprotocol.cli.commands.run import find_target
 from osprotocol.cli.exits import CommandError, ExitCode
-from osprotocol.cli.interactive.foreground import Foreground
+from osprotocol.cli.interactive.foreground import Foreground, last_log_number
 from osprotocol.cli.output import say
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
@@ -29,6 +29,7 @@ async def retry_here(session: Session, run_id: str, target: str, *, again: bool,
     async with session.connect() as client:
         old = (await client.get(run_id)).snapshot
         unfinished = None if again else await _unfinished_retry(client, old)
+        old_log_by_run = {} if unfinished is None else {unfinished: await last_log_number(await client.get(unfinished))}
     _check_unsuccessful(session, old, target)
     workflow = await _workflow_of(session, old, target)
 
@@ -42,7 +43,8 @@ async def retry_here(session: Session, run_id: str, target: str, *, again: bool,
         return execution
 
     queues = frozenset((DEFAULT_QUEUE, old.queue or workflow.queue))
-    return await Foreground(session, target, workflow, queues, is_repeatable=not again).follow(begin)
+    foreground = Foreground(session, target, workflow, queues, is_repeatable=not again, old_log_by_run=old_log_by_run)
+    return await foreground.follow(begin)
 
 
 async def _unfinished_retry(client: Client, run: RunSnapshot) -> str | None:

@@ -18,7 +18,7 @@ from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.foreground import Foreground
 from osprotocol.cli.interactive.forms import InputEndedError, ask_missing
-from osprotocol.cli.interactive.interrupted import Choice, Interrupted, ask_about_interrupted
+from osprotocol.cli.interactive.interrupted import Choice, ask_about_interrupted
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say
 from osprotocol.cli.registry import command
@@ -153,15 +153,13 @@ async def _continue_or_start(foreground: Foreground, start: _Start) -> int:
     is_attended = session.interactive and not foreground.quiet and foreground.answers is None
     may_ask = is_attended and not has_key and not session.is_remote  # a server's runs are never interrupted
     foreground = replace(foreground, is_repeatable=may_ask or has_key)
-    if not may_ask:
+    interrupted = await ask_about_interrupted(session, start.workflow, start.arguments) if may_ask else None
+    if interrupted is None or interrupted.choice is Choice.NEW:
         return await foreground.follow(start.send)
-    match await ask_about_interrupted(session, start.workflow, start.arguments):
-        case Interrupted(interrupted, Choice.CONTINUE):
-            return await foreground.follow(lambda client: client.get(interrupted.id, start.workflow))
-        case Interrupted(interrupted, Choice.RESTART):
-            return await foreground.follow(start.send, replaces=interrupted.id)
-        case _:
-            return await foreground.follow(start.send)
+    foreground = replace(foreground, old_log_by_run={interrupted.run_id: interrupted.log_number})
+    if interrupted.choice is Choice.RESTART:
+        return await foreground.follow(start.send, replaces=interrupted.run_id)
+    return await foreground.follow(lambda client: client.get(interrupted.run_id, start.workflow))
 
 
 def _queue_of_run(workflow: Workflow[..., Any], queues: frozenset[str] | None, *, only_starts: bool) -> str | None:

@@ -51,6 +51,7 @@ class Follower:
         answers: answers from a file; with None, the user is prompted if the session is interactive.
         wait: whether to keep following while the run waits for an answer from elsewhere.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
+        log_number: that of the last line of the run's log that has been shown.
     """
 
     session: Session
@@ -62,10 +63,10 @@ class Follower:
     answers: Answers | None = None
     wait: bool = True
     is_repeatable: bool = False
+    log_number: int = 0
     _terminal: Terminal = field(default_factory=Terminal, init=False)
     _screen_lock: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
-    _log_number: int = field(default=0, init=False)
     _running: RunningSteps = field(default_factory=RunningSteps, init=False)
     _unanswered_ids: set[str] = field(default_factory=set, init=False)
 
@@ -114,7 +115,7 @@ class Follower:
             if waiting.done():
                 waiting.result()
             else:
-                say(f"any unfinished child run {self._continue_hint}")
+                say(f"any unfinished child run {self.hints.continuation(self.execution.snapshot)}")
         finally:
             await cancel_all(waiting, interrupted)
 
@@ -153,10 +154,10 @@ class Follower:
         """Show new log lines and the run's state."""
         self._wakeup.clear()
         async with self._screen_lock:
-            while lines := await self.execution.read_logs(after=self._log_number):
+            while lines := await self.execution.read_logs(after=self.log_number):
                 for line in lines:
                     self.display.log(line)
-                self._log_number = lines[-1].number
+                self.log_number = lines[-1].number
             self.display.show(self.execution.snapshot, self._running.steps)
         self.interrupts.last_words = f"; run {self.execution.id} {self._continue_hint}"
 
@@ -172,7 +173,7 @@ class Follower:
 
     @property
     def _continue_hint(self) -> str:
-        return self.hints.continuation(self.execution.snapshot)
+        return self.hints.continuation(self.execution.snapshot, repeat="command" if self.is_repeatable else None)
 
     # ------------------------------------------------------------------ answers
 
@@ -253,8 +254,6 @@ class Follower:
         with suppress(OSError):  # the terminal is gone
             self.display.hide()
             say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
-            if self.is_repeatable:
-                say("to continue it here, repeat this command")
         raise DetachedError(self.interrupts.exit_code)
 
     def _hold_steps(self, is_held: bool) -> None:

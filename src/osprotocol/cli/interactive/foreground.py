@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -47,6 +48,7 @@ class Foreground:
         wait: whether to keep following while the run waits for an answer from elsewhere.
         quiet: whether to hide progress, log lines and hints.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
+        old_log_by_run: for an interrupted run, the `last_log_number` before this command. Those lines are not repeated.
     """
 
     session: Session
@@ -57,6 +59,7 @@ class Foreground:
     wait: bool = True
     quiet: bool = False
     is_repeatable: bool = False
+    old_log_by_run: Mapping[str, int] = field(default_factory=dict)
 
     async def follow(self, begin: Begin, *, replaces: str | None = None) -> int:
         """Begin a run, follow it, print its result, and return the exit code.
@@ -72,6 +75,7 @@ class Foreground:
             Interrupts(may_ask=self.session.interactive) as interrupts,
             BackgroundLogHandler() as background_log,
             display.opened(),
+            ExitStack() as last_words,
         ):
             async with connecting as client:
                 follower_of = partial(self._follower, client, interrupts, display, background_log)
@@ -84,7 +88,7 @@ class Foreground:
                 if had_ended(follower.execution.snapshot, began_at):
                     return await self._repeat_outcome(follower)
                 await self._report_obstacles(client, follower.execution)
-                return await self._follow_to_end(follower)
+                return await self._follow_to_end(follower, last_words)
 
     @property
     def _is_worker(self) -> bool:
@@ -110,8 +114,18 @@ class Foreground:
         background_log.follow(execution.id)
         session = self.session
         hints = Hints(session.command_prefix, self.target, session.is_remote)
-        is_repeatable = self.is_repeatable and not self._is_silent
-        return Follower(session, client, execution, interrupts, display, hints, self.answers, self.wait, is_repeatable)
+        return Follower(
+            session,
+            client,
+            execution,
+            interrupts,
+            display,
+            hints,
+            self.answers,
+            self.wait,
+            is_repeatable=self.is_repeatable and not self._is_silent,
+            log_number=self.old_log_by_run.get(execution.id, 0),
+        )
 
     async def _await_cancellation(self, follower: Follower) -> int | None:
         """Follow the replaced run to its end. Return an exit code if the new run must not begin after all."""
@@ -138,7 +152,8 @@ class Foreground:
             await follower.wait_for_child_rollbacks()
         return code
 
-    async def _follow_to_end(self, follower: Follower) -> int:
+    async def _follow_to_end(self, follower: Follower, last_words: ExitStack) -> int:
+        """Follow a run, and print its outcome. `last_words` is unwound after the worker has logged its own."""
         execution = follower.execution
         try:
             status = await follower.to_end()
@@ -147,7 +162,11 @@ class Foreground:
                 write(to_json(execution.snapshot))
             return detached.exit_code
         if status is RunStatus.FAILED and not self._is_silent:
-            say(follower.hints.failure(execution.snapshot))
+            hint = follower.hints.failure(execution.snapshot)
+            if self.session.interactive:
+                last_words.callback(say, hint)
+            else:
+                say(hint)  # the log of a job ends with its error
         code = await self._print_outcome(execution)
         if self._is_worker:
             await follower.wait_for_child_rollbacks()
@@ -183,6 +202,11 @@ class Foreground:
         elif result is not None:
             write_value(result)
         return _EXIT_CODE_BY_STATUS[execution.status]
+
+
+async def last_log_number(execution: Execution[Any]) -> int:
+    """Return the number of the newest line in a run's log; 0 if it has none."""
+    return max((line.number for line in await execution.read_logs(limit=-1)), default=0)
 
 
 async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:

@@ -12,6 +12,7 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._terminal.display import count_text
 from osprotocol._text.status import state_text
+from osprotocol.cli.interactive.foreground import last_log_number
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, duration, say, so_far
 from osprotocol.cli.session import Session, embedded_engine_of
@@ -37,10 +38,11 @@ class Choice(Enum):
 
 
 class Interrupted(NamedTuple):
-    """An interrupted run, and what the user has chosen for it."""
+    """An interrupted run, what the user has chosen for it, and the number of its newest log line."""
 
-    run: RunSnapshot
+    run_id: str
     choice: Choice
+    log_number: int
 
 
 async def ask_about_interrupted(
@@ -59,10 +61,11 @@ async def ask_about_interrupted(
         if run is None:
             return None
         choice = await _ask(run)
-        if choice is Choice.RESTART and not (await client.get(run.id)).status.is_final:
+        execution = await client.get(run.id)
+        if choice is Choice.RESTART and not execution.status.is_final:
             # Not `Execution.cancel`, which would wait here for the `before_cancel` of a worker.
             await execute(embedded_engine_of(client), run.id, c.Cancel(client.person, "replaced by a new run"))
-    return Interrupted(run, choice)
+        return Interrupted(run.id, choice, await last_log_number(execution))
 
 
 async def _find(client: Client, workflow: Workflow[..., Any], data: bytes) -> RunSnapshot | None:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import signal
-import subprocess
 import sys
 from contextlib import redirect_stderr, redirect_stdout
 from typing import Any, NoReturn
@@ -16,7 +14,7 @@ from django.db import connections
 
 from osprotocol._foundation.env_file import read_env_files
 from osprotocol._foundation.exit import flush_output
-from osprotocol._foundation.platform import is_windows
+from osprotocol._foundation.platform import system
 from osprotocol.cli import own_process
 from osprotocol.cli.app import command_in, env_files_of, invoke
 from osprotocol.cli.env_option import ALREADY_APPLIED
@@ -67,12 +65,7 @@ class Command(BaseCommand):
             raise SystemExit(ExitCode.USAGE) from None
         connections.close_all()
         flush_output()
-        command = [sys.executable, *sys.orig_argv[1:]]
-        if not is_windows():
-            os.execve(sys.executable, command, environment)
-        # There, `execve` would return to the shell at once. Ctrl-C reaches the child too, which decides when to stop.
-        signal.signal(signal.SIGINT, lambda *_: None)
-        raise SystemExit(subprocess.call(command, env=environment))
+        system.replace_process([sys.executable, *sys.orig_argv[1:]], environment)
 
     def print_help(self, prog_name: str, subcommand: str) -> None:
         """Print the help of `osp`."""
