@@ -1,5 +1,6 @@
 """The guide to batch scripts, typed in a terminal from top to bottom."""
 
+import json
 import re
 import shlex
 import signal
@@ -102,3 +103,15 @@ def test_the_python_script_continues_after_ctrl_c_and_takes_its_answer_from_else
     check_shown(terminal.text, APPROVAL)
     assert terminal.text.endswith("300.0\n")
     assert repeated_calls(folder) == []
+
+
+def test_a_retry_can_give_up_on_an_item(folder):
+    (folder / "go").touch()
+    failed = json.loads(osp_process(folder, *words(RUN), "--json").stdout)["id"]
+    program = (folder / "totals.py").read_text().replace("finish=True", "return_exceptions=True")
+    skipping = "total = sum(n for n in await ctx.map(add_up, paths, max_concurrency=8, return_exceptions=True)"
+    program = re.sub(r"total = sum\(await .*", f"{skipping} if not isinstance(n, Exception))", program)
+    (folder / "totals.py").write_text(program)
+    with OnTerminal(folder, "retry", failed, "--run", "totals.py") as terminal:
+        terminal.expect("Report a total of 298.5?")
+    assert repeated_calls(folder) == ["data/part227.csv"]

@@ -73,6 +73,11 @@ def is_about_rejection(kind: str, payload: object) -> bool:
     return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == REJECTION
 
 
+def is_about_mismatch(kind: str, payload: object) -> bool:
+    """Return whether a request of this kind, with this decoded payload, says that the code differs from the journal."""
+    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == "mismatch"
+
+
 def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:
     """Return the open requests for which an answer without an id may be. The hold of a restore takes only ``retry``."""
     holds = [key for key, one in payload_by_id.items() if isinstance(one, dict) and one.get("reason") == RESTORED]

@@ -83,6 +83,11 @@ class Hints:
         send = self.command(f"send {wait.prompt} VALUE --key {system.quote(wait.key or '')}")
         return f"run {wait.run_id or run.id} is waiting for message {wait.prompt!r}; send it with: {send}"
 
+    def pause(self, run: RunSnapshot, wait: Waiting) -> str:
+        """Return that a run or its child is paused, and how to resume it."""
+        run_id = wait.run_id or run.id
+        return f"run {run_id} is paused; resume it with: {self.command(f'resume {run_id}')}"
+
     def continuation(self, run: RunSnapshot, *, repeat: str | None = None) -> str:
         """Return how a run continues after this process has left it, starting with resuming it if it is paused.
 

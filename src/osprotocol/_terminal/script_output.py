@@ -61,9 +61,7 @@ class ScriptOutput:
                 yield
         except RunFailedError as error:
             if is_terminal(sys.stderr):
-                error.add_note(
-                    hints.failure(execution.snapshot)
-                )  # the traceback would scroll a printed hint away
+                error.add_note(hints.failure(execution.snapshot))  # the traceback would scroll a printed hint away
             raise
         except asyncio.CancelledError:  # asyncio's reaction to Ctrl-C
             with suppress(OSProtocolError):  # the interrupt matters more than a database that is gone
@@ -127,8 +125,7 @@ def _identity(wait: Waiting) -> tuple[object, ...]:
 async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hints) -> str | None:
     """Return what a run waits for, and the command that ends the wait; None if no person has to act."""
     if wait.kind == "paused":
-        run_id = wait.run_id or run.id
-        return f"run {run_id} is paused; resume it with: {hints.command(f'resume {run_id}')}"
+        return hints.pause(run, wait)
     if wait.kind == "message":
         return hints.awaited_message(run, wait)
     # Without handlers, `logging` prints the engine's alert about attention to standard error.

@@ -10,6 +10,9 @@ from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflow
 from osprotocol.workflow import known_workflows
+from tests.cli.terminal import InBackground, OnTerminal
+from tests.postgres.conftest import server  # noqa: F401 - a fixture
+from tests.postgres.harness import new_schema
 
 CODE = """
 import asyncio
@@ -50,9 +53,7 @@ async def outer(ctx: Context) -> str:
 @workflow
 async def busy(ctx: Context) -> None:
     await ctx.step(work, "busy")
-    if not Path("free").exists():
-        Path("free").touch()
-        await ctx.step(asyncio.sleep, 600)
+    await ctx.step(asyncio.sleep, 600)
 """
 LOAD = ("run", "batch.py:load", "a", "--no-wait")
 
@@ -77,6 +78,12 @@ def typed(monkeypatch):
 
 def effects(folder):
     return (folder / "effects").read_text().split()
+
+
+def deploy(folder, code):
+    (folder / "batch.py").write_text(code)
+    del sys.modules["batch"]
+    known_workflows().clear()
 
 
 def statuses(osp):
@@ -132,9 +139,7 @@ def test_nothing_executes_before_the_answer(osp, typed):
 
 def test_a_parameter_that_has_gained_a_default_is_the_same_input(osp, folder, typed):
     osp(*LOAD)
-    (folder / "batch.py").write_text(CODE.format(more=", size: int = 10"))
-    del sys.modules["batch"]
-    known_workflows().clear()
+    deploy(folder, CODE.format(more=", size: int = 10"))
     typed.append("y")
     assert "has the same input" in osp(*LOAD).err
 
@@ -159,12 +164,58 @@ def test_other_unfinished_runs_cause_no_question(osp, typed, earlier):
     assert (said.code, "interrupted" in said.err) == (7, False)
 
 
-async def test_a_run_that_another_process_executes_causes_no_question(typed):
+async def begin_busy():
+    """Return the workflow of a run that executes a step."""
     busy = load_workflow("batch.py:busy")
+    execution = await busy.start()
+    await anext(event async for event in execution.events() if event.type == "step.completed")
+    return busy, execution
+
+
+async def test_a_run_that_its_first_process_executes_causes_no_question(typed):
     async with connect(grace=0):
-        execution = await busy.start()
-        await anext(event async for event in execution.events() if event.type == "step.completed")
+        busy, _ = await begin_busy()
         assert await ask_about_interrupted(Session(), busy, ((), {})) is None
+
+
+async def test_a_run_that_a_worker_has_picked_up_is_offered(typed):
+    async with connect(grace=0):
+        busy, execution = await begin_busy()
+        last_event = execution.snapshot.event
+    async with connect(grace=0) as client:
+        events = (await client.get(execution.id)).events(after=last_event)
+        await anext(event async for event in events if event.type == "run.claimed")
+        typed.append("y")
+        assert (await ask_about_interrupted(Session(), busy, ((), {}))).run_id == execution.id
+
+
+@pytest.mark.postgres
+def test_a_killed_run_on_postgres_is_offered_before_its_worker_counts_as_dead(osp, folder, typed, server):  # noqa: F811
+    run = ("run", "batch.py:busy", "--db", f"{server.url}?schema={new_schema()}")
+    with InBackground(folder, *run) as first:
+        first.expect("[sleep] running")
+    typed.append(None)
+    said = osp(*run)
+    assert (said.code, "has the same input" in said.err) == (130, True)
+
+
+def test_a_restart_after_an_edit_offers_to_skip_the_cleanup(osp, folder, typed):
+    osp(*LOAD)
+    deploy(folder, CODE.format(more="").replace("def work(", "def other(").replace("(work,", "(other,"))
+    typed.extend(["r", "y"])
+    assert osp(*LOAD).code == 7
+    assert (effects(folder), statuses(osp)) == (["a", "a"], ["awaiting", "cancelled"])
+
+
+@pytest.mark.slow
+def test_a_paused_run_says_how_to_resume_it(osp, folder):
+    osp(*LOAD)
+    run_id = osp("list", "--json").json["id"]
+    osp("pause", run_id)
+    with OnTerminal(folder, "run", "batch.py:load", "a") as terminal:
+        terminal.expect("Enter for y")
+        terminal.type("\n")
+        terminal.expect(f"resume it with: osp resume {run_id}")
 
 
 @pytest.mark.parametrize(

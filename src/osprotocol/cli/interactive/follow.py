@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, NoReturn
 
 from osprotocol._client.engine_access import engine_of
@@ -13,6 +15,7 @@ from osprotocol._foundation.tasks import cancel_all
 from osprotocol._terminal.display import Display
 from osprotocol._terminal.hints import Hints
 from osprotocol._terminal.running_steps import RunningSteps
+from osprotocol._text.status import own_pause
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.forms import InputEndedError, ask_request, votes_and_expiry_text
@@ -25,6 +28,7 @@ from osprotocol.errors import InvalidAnswerError, OSProtocolError, RequestClosed
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.snapshot import RunSnapshot
 
 _REFRESH_INTERVAL_S = 0.2
 _LOOKUP_S = 2.0
@@ -40,6 +44,11 @@ class DetachedError(Exception):
     def __init__(self, exit_code: int) -> None:
         super().__init__(exit_code)
         self.exit_code = exit_code
+
+
+def is_executed_here(run: RunSnapshot) -> bool:
+    """Return whether the worker of this process executes a run."""
+    return (run.worker or "").endswith(f":{os.getpid()}")  # a worker's name is host:process
 
 
 @dataclass
@@ -68,6 +77,7 @@ class Follower:
     _screen_lock: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
     _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
     _running: RunningSteps = field(default_factory=RunningSteps, init=False)
+    _paused_since: datetime | None = field(default=None, init=False)
     _unanswered_ids: set[str] = field(default_factory=set, init=False)
 
     async def to_end(self) -> RunStatus:
@@ -142,6 +152,7 @@ class Follower:
                 continue
             await self._refresh()
             await self._print_awaited_messages()
+            await self._print_pause()
             open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
             is_waiting = self.execution.status is RunStatus.AWAITING and open_ids
             if is_waiting and not self.wait and self._unanswered_ids.issuperset(open_ids):
@@ -171,9 +182,21 @@ class Follower:
                         self.display.hide()
                         say(hint)
 
+    async def _print_pause(self) -> None:
+        """Tell a person, once for each pause, how to resume the run."""
+        run = self.execution.snapshot
+        pause = own_pause(run) if self.session.interactive else None
+        if pause is not None and pause.since != self._paused_since:
+            self._paused_since = pause.since
+            async with self._screen_lock:
+                say(self.hints.pause(run, pause))
+
     @property
     def _continue_hint(self) -> str:
-        return self.hints.continuation(self.execution.snapshot, repeat="command" if self.is_repeatable else None)
+        run = self.execution.snapshot
+        # Without a key, a repeated command looks only for runs that were interrupted.
+        is_found_again = run.idempotency_key is not None or run.worker is None or is_executed_here(run)
+        return self.hints.continuation(run, repeat="command" if self.is_repeatable and is_found_again else None)
 
     # ------------------------------------------------------------------ answers
 

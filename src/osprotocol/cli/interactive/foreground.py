@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -16,7 +15,8 @@ from osprotocol._terminal.hints import Hints, had_ended, real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.interactive.answers import Answers
-from osprotocol.cli.interactive.follow import DetachedError, Follower
+from osprotocol.cli.interactive.follow import DetachedError, Follower, is_executed_here
+from osprotocol.cli.interactive.replaced import ReplacedFollower
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import BackgroundLogHandler
 from osprotocol.cli.output import clean, say, to_json, write, write_value
@@ -80,7 +80,7 @@ class Foreground:
             async with connecting as client:
                 follower_of = partial(self._follower, client, interrupts, display, background_log)
                 if replaces is not None:
-                    follower = follower_of(await client.get(replaces, self.workflow))
+                    follower = follower_of(await client.get(replaces, self.workflow), ReplacedFollower)
                     if (code := await self._await_cancellation(follower)) is not None:
                         return code
                 began_at = real_now()
@@ -110,11 +110,12 @@ class Foreground:
         display: Display,
         background_log: BackgroundLogHandler,
         execution: Execution[Any],
+        kind: type[Follower] = Follower,
     ) -> Follower:
         background_log.follow(execution.id)
         session = self.session
         hints = Hints(session.command_prefix, self.target, session.is_remote)
-        return Follower(
+        return kind(
             session,
             client,
             execution,
@@ -212,12 +213,7 @@ async def last_log_number(execution: Execution[Any]) -> int:
 async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:
     """Print a notice if this process, a temporary worker, is also executing other unfinished runs."""
     in_progress = await client.runs(status=[RunStatus.IN_PROGRESS])
-    pid_suffix = f":{os.getpid()}"  # a worker's name is host:process
-    count = sum(
-        1
-        for run in in_progress.items
-        if (run.worker or "").endswith(pid_suffix) and execution.id not in (run.id, run.parent_id)
-    )
+    count = sum(is_executed_here(run) and execution.id not in (run.id, run.parent_id) for run in in_progress.items)
     if count:
         runs = f"{count}{'+' if in_progress.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
         advice = "with --key, a repeated command follows its earlier run instead"

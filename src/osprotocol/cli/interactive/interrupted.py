@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from enum import Enum
-from functools import partial
 from typing import Any, NamedTuple
 
 from osprotocol._client.responder import execute
@@ -78,11 +77,13 @@ async def _find(client: Client, workflow: Workflow[..., Any], data: bytes) -> Ru
         run_filter = Filter(status=(status,), workflow=workflow.name, children=False)
         unfinished += (await engine.list_runs(run_filter, limits.PAGE_SIZE, None)).items
     unfinished.sort(key=lambda run: run.created_at, reverse=True)
-    return await engine.readers.read(partial(find_interrupted, unfinished=unfinished, workflow=workflow, data=data))
+    liveness = engine.store.liveness
+    return await engine.readers.read(lambda reader: find_interrupted(reader, liveness, unfinished, workflow, data))
 
 
 async def _ask(run: RunSnapshot) -> Choice:
-    say(f"Run {run.id} has the same input and was interrupted ({_describe(run)}).\n{_CHOICES}")
+    state = "was interrupted" if run.worker is None else f"is unfinished in worker {clean(run.worker)}"
+    say(f"Run {run.id} has the same input and {state} ({_describe(run)}).\n{_CHOICES}")
     terminal = Terminal()
     line = await terminal.ask("Continue it? (y/r/n, Enter for y) ", fresh=True)
     while line is not None:
