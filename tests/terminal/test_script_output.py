@@ -167,6 +167,18 @@ def test_a_key_says_that_its_failure_is_an_old_one(folder):
     assert "RunFailedError" in second.stderr
 
 
+def test_a_hint_finds_a_task_beside_a_script_in_another_folder(tmp_path):
+    (tmp_path / "jobs").mkdir()
+    (tmp_path / "jobs" / "work.py").write_text(
+        "import osprotocol\n@osprotocol.task\ndef load(): return open('x').read()"
+    )
+    (tmp_path / "jobs" / "main.py").write_text("import osprotocol, work\nosprotocol.run(work.load)")
+    with OnTerminal(tmp_path, "jobs/main.py", program=(sys.executable,)) as terminal:
+        terminal.end()
+    (tmp_path / "x").write_text("repaired")
+    assert osp_process(tmp_path, *words_in(terminal.text)).stdout == "repaired\n"
+
+
 def interrupted(folder, *words):
     """Press Ctrl-C when the bar shows the progress; return what the terminal shows."""
     with OnTerminal(folder, "works", *words, program=PYTHON) as terminal:

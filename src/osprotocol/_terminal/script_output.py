@@ -129,8 +129,9 @@ async def _describe(client: Client, run: RunSnapshot, wait: Waiting, hints: Hint
     if wait.kind == "message":
         return hints.awaited_message(run, wait)
     # Without handlers, `logging` prints the engine's alert about attention to standard error.
-    is_printed_as_alert = wait.kind == "attention" and not logging.getLogger("osprotocol").hasHandlers()
-    if wait.request_id is None or is_printed_as_alert:
+    log = logging.getLogger("osprotocol")
+    prints_alerts = log.isEnabledFor(logging.WARNING) and not log.hasHandlers()
+    if wait.request_id is None or (wait.kind == "attention" and prints_alerts):
         return None
     request = await engine_of(client).find_request(wait.request_id)
     if request.status != "open":
@@ -162,15 +163,13 @@ def _hints_for(client: Client, workflow: Workflow[..., Any]) -> Hints:
 def _target_of(workflow: Workflow[..., Any]) -> str:
     """Return the target by which `osp` imports a workflow; a placeholder if it is defined in no file."""
     name = workflow.function.__module__
-    if name == "__main__":
-        main = sys.modules[name]
-        if spec := getattr(main, "__spec__", None):  # it was run with -m
-            name = spec.name
-        elif (file := getattr(main, "__file__", "")).endswith(".py"):
-            name = _short_path(file)
-        else:
-            return "TARGET"
-    return f"{name}:{workflow.name}"
+    module = sys.modules.get(name)
+    if spec := getattr(module, "__spec__", None):
+        name = spec.name  # with ``python -m``, it is not "__main__"
+    file = getattr(module, "__file__", None) or ""
+    if "." not in name and file.endswith(".py") and Path(file).stem != "__init__":
+        name = _short_path(file)  # Python has found it in the script's folder, where `osp` does not look
+    return "TARGET" if name == "__main__" else f"{name}:{workflow.name}"
 
 
 def _short_path(file: str) -> str:

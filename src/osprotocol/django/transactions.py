@@ -88,7 +88,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
     ):
         return False
     place = tuple(str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS"))
-    is_manual = is_committed_by_hand(connection)
+    is_manual = _is_committed_by_hand(connection)
 
     async def ask(client: Client) -> bool:
         engine: Any = engine_of(client)
@@ -106,7 +106,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
     return starts.route.call(ask)
 
 
-def is_committed_by_hand(connection: Any) -> bool:
+def _is_committed_by_hand(connection: Any) -> bool:
     """Return whether a connection has autocommit off outside of ``atomic()``, so that Django calls no ``on_commit``."""
     return not (connection.commit_on_exit if connection.in_atomic_block else _commits_at_once(connection))
 

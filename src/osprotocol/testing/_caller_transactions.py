@@ -81,7 +81,7 @@ class CallerTransactions:
         return self._on_server(connection, driver_connection if is_psycopg else parameters_in_url(connection))
 
     def _of_django(self, connection: Any) -> CallerTransaction:
-        from osprotocol.django.testing import AtomicTransaction, can_ask_server
+        from osprotocol.django._test_transactions import AtomicTransaction, can_ask_server
 
         if not can_ask_server(connection):
             return AtomicTransaction(connection)

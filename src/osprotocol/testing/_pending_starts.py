@@ -65,8 +65,6 @@ class PendingStarts:
         may_store: returns whether runs may begin unasked, so many seconds after their commit.
     """
 
-    moves = 0
-
     def __init__(self, clock: Clock) -> None:
         self.may_store: Callable[[float], bool] = lambda waited_s: True
         self._clock = clock
@@ -82,10 +80,10 @@ class PendingStarts:
         """Let an engine accept ``connection=``, and see the committed starts in each of its calls."""
         engine.store.pending_starts = _StoreOfEngine(self, engine)
         self._lock_by_engine[engine] = asyncio.Lock()
-        engine.start = partial(self._start, engine, engine.start, engine.get)
-        engine.get = partial(self._get, engine.get)
+        engine.start = partial(self._start, engine, _method_of(engine, "start"), _method_of(engine, "get"))
+        engine.get = partial(self._get, _method_of(engine, "get"))
         for name in ("start", "find", *WRITES, *READS):
-            setattr(engine, name, partial(self._call, engine, getattr(engine, name)))
+            setattr(engine, name, partial(self._call, engine, _method_of(engine, name)))
 
     def close(self) -> None:
         """Forget the starts that are not stored."""
@@ -186,8 +184,6 @@ class PendingStarts:
         """Whether `watch` has nothing to store. Until then, the clock neither jumps nor counts the runs as resting."""
         return not (self._pending and self.may_store(0.0) and self._committed())
 
-    is_quiet = is_idle
-
     def _committed(self) -> list[_PendingStart]:
         committed = []
         open_transactions = set()  # their later starts cannot be committed either, which spares a query for each
@@ -238,6 +234,12 @@ class PendingStarts:
     def _connect_handles(self, run_id: str) -> None:
         for follow in self._followers_by_id.pop(run_id, ()):
             follow()
+
+
+def _method_of(engine: Any, name: str) -> Callable[..., Awaitable[Any]]:
+    """Return the method that a new wrapper calls: an earlier wrapper, else whatever the class has at each call."""
+    earlier: Callable[..., Awaitable[Any]] | None = vars(engine).get(name)
+    return earlier or (lambda *args, **kwargs: getattr(type(engine), name)(engine, *args, **kwargs))
 
 
 class _StoreOfEngine:

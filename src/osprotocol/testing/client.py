@@ -48,14 +48,15 @@ def _empty_database() -> bytes:
 class _Activity:
     """An embedded engine and its people as a clock looks at them: what is queued, what executes, how often it moved."""
 
-    def __init__(self, engine: Any, people: People) -> None:
+    def __init__(self, engine: Any, people: People, pending_starts: PendingStarts | None = None) -> None:
         self._engine = engine
         self._people = people
+        self._pending_starts = () if pending_starts is None else (pending_starts,)
 
     @property
     def is_idle(self) -> bool:
         engine = self._engine
-        parts = (engine.writer, engine.readers, engine.run_logs, self._people)
+        parts = (engine.writer, engine.readers, engine.run_logs, self._people, *self._pending_starts)
         attempts = engine.worker.attempts.values()
         live = (one for one in attempts if not one.claim.is_over)
         is_running = any(one.scheduler.runnable > 0 or "spreading" in one.gate.holds for one in live)
@@ -99,7 +100,7 @@ class VirtualClient(Client):
         self._settings = settings
         self._folder: tempfile.TemporaryDirectory[str] | None = None
         self._pending_starts = PendingStarts(clock)
-        self._detach: list[Callable[[], None]] = []
+        self._detach: Callable[[], None] | None = None
         self._serving: list[asyncio.Task[None]] = []
 
     @property
@@ -131,11 +132,8 @@ class VirtualClient(Client):
                 self._folder.cleanup()
                 self._folder = self._path = None
             raise
-        if not self._detach:
-            self._detach = [
-                self.clock.attach(_Activity(self._engine, self.people)),
-                self.clock.attach(self._pending_starts, is_engine=False),
-            ]
+        if self._detach is None:
+            self._detach = self.clock.attach(_Activity(self._engine, self.people, self._pending_starts))
             awaited = Awaited(self.people)
             self._engine.notices.on_wait = awaited.add
             self._serving = [
@@ -149,8 +147,9 @@ class VirtualClient(Client):
         if not self._pending_starts.is_idle:  # a committed start outlasts its process
             await self._pending_starts.store_committed(self._engine)
         self._pending_starts.close()
-        while self._detach:
-            self._detach.pop()()
+        if self._detach is not None:
+            self._detach()
+            self._detach = None
         serving, self._serving = self._serving, []
         for task in serving:
             task.cancel()
