@@ -56,7 +56,7 @@ class Follower:
     """Follows one run on behalf of one command.
 
     Attributes:
-        hints: words the commands that answer or continue the run.
+        hints: builds the commands that answer or continue the run.
         answers: answers from a file; with None, the user is prompted if the session is interactive.
         wait: whether to keep following while the run waits for an answer from elsewhere.
         is_repeatable: whether the same command line finds this run again, instead of starting another.
@@ -151,8 +151,9 @@ class Follower:
                 await asyncio.sleep(_REFRESH_INTERVAL_S)
                 continue
             await self._refresh()
-            await self._print_awaited_messages()
-            await self._print_pause()
+            run = self.execution.snapshot  # once, because each read queries all waiting child runs
+            await self._print_awaited_messages(run)
+            await self._print_pause(run)
             open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
             is_waiting = self.execution.status is RunStatus.AWAITING and open_ids
             if is_waiting and not self.wait and self._unanswered_ids.issuperset(open_ids):
@@ -172,19 +173,18 @@ class Follower:
             self.display.show(self.execution.snapshot, self._running.steps)
         self.interrupts.last_words = f"; run {self.execution.id} {self._continue_hint}"
 
-    async def _print_awaited_messages(self) -> None:
+    async def _print_awaited_messages(self, run: RunSnapshot) -> None:
         """Print each message that the run has begun to wait for, with the command that sends it."""
-        for wait in self.execution.waiting_on:
+        for wait in run.waiting_on:
             if wait.kind == "message" and wait.request_id is not None and wait.request_id not in self._unanswered_ids:
                 self._unanswered_ids.add(wait.request_id)
-                if hint := self.hints.awaited_message(self.execution.snapshot, wait):
+                if hint := self.hints.awaited_message(run, wait):
                     async with self._screen_lock:
                         self.display.hide()
                         say(hint)
 
-    async def _print_pause(self) -> None:
+    async def _print_pause(self, run: RunSnapshot) -> None:
         """Tell a person, once for each pause, how to resume the run."""
-        run = self.execution.snapshot
         pause = own_pause(run) if self.session.interactive else None
         if pause is not None and pause.since != self._paused_since:
             self._paused_since = pause.since
