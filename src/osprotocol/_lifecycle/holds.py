@@ -65,17 +65,21 @@ def is_about_unfinished_work(request: RequestState) -> bool:
 
 def is_about_undo(kind: str, payload: object) -> bool:
     """As `is_undo_request`, for the kind and the decoded payload of a request."""
-    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == UNDO
+    return _is_about(UNDO, kind, payload)
 
 
 def is_about_rejection(kind: str, payload: object) -> bool:
     """Return whether a request of this kind, with this decoded payload, asks about an unread rejection."""
-    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == REJECTION
+    return _is_about(REJECTION, kind, payload)
 
 
 def is_about_mismatch(kind: str, payload: object) -> bool:
     """Return whether a request of this kind, with this decoded payload, says that the code differs from the journal."""
-    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == "mismatch"
+    return _is_about("mismatch", kind, payload)
+
+
+def _is_about(reason: str, kind: str, payload: object) -> bool:
+    return kind == "attention" and isinstance(payload, dict) and payload.get("reason") == reason
 
 
 def meant_by(answer: object, payload_by_id: Mapping[str, object]) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol._foundation.platform import system
 from osprotocol._lifecycle import calls
 from osprotocol._lifecycle.holds import is_about_rejection, is_about_undo
@@ -17,11 +16,6 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _PROMPT_CHARACTERS = 300
-
-
-def real_now() -> datetime:
-    """Return the time of a start, for `had_ended`."""
-    return to_datetime(SystemClock().now())
 
 
 def had_ended(run: RunSnapshot, started_at: datetime) -> bool:
@@ -47,7 +41,7 @@ def _answers_to(request: Request) -> tuple[str, str | None]:
 
 @dataclass(frozen=True)
 class Hints:
-    """Words the hints for the runs of one database and target.
+    """Builds the hints for the runs of one database and target.
 
     Attributes:
         prefix: the beginning of each command: ``osp``, with the options that lead to the database.

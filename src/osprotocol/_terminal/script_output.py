@@ -17,9 +17,9 @@ from osprotocol._foundation.platform import system
 from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._foundation.urls import address_in_environment, is_server
 from osprotocol._terminal.display import Bar, Display, can_show_bar
-from osprotocol._terminal.hints import Hints, had_ended, real_now
+from osprotocol._terminal.hints import Hints, had_ended
 from osprotocol._terminal.running_steps import RunningSteps
-from osprotocol._terminal.text import clean, is_terminal, say
+from osprotocol._terminal.text import clean, is_terminal, real_now, say
 from osprotocol._text.status import is_pause
 from osprotocol.client import Client
 from osprotocol.errors import OSProtocolError, RunFailedError

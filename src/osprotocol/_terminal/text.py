@@ -67,9 +67,14 @@ def instant(moment: datetime) -> str:
     return to_iso(from_datetime(moment))
 
 
+def real_now() -> datetime:
+    """Return the time of this machine."""
+    return to_datetime(SystemClock().now())
+
+
 def so_far(moment: datetime) -> timedelta:
     """How long it is since then."""
-    return to_datetime(SystemClock().now()) - moment
+    return real_now() - moment
 
 
 def duration(length: timedelta) -> str:

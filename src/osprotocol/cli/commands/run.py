@@ -11,7 +11,8 @@ import typer
 from osprotocol._definition.parameters import Arguments, named_by_shape
 from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
 from osprotocol._foundation.platform import system
-from osprotocol._terminal.hints import Hints, had_ended, real_now
+from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.text import real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode

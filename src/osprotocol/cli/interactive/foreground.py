@@ -11,7 +11,8 @@ from typing import Any
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._terminal.display import Bar, Display, Lines, can_show_bar
-from osprotocol._terminal.hints import Hints, had_ended, real_now
+from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.text import real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.interactive.answers import Answers
@@ -148,10 +149,7 @@ class Foreground:
         is_quiet_success = self.quiet and execution.status is RunStatus.COMPLETED
         if not self.session.json and not is_quiet_success:
             say(follower.hints.ended_earlier(execution.snapshot))
-        code = await self._print_outcome(execution)
-        if self._is_worker:
-            await follower.wait_for_child_rollbacks()
-        return code
+        return await self._finish(follower)
 
     async def _follow_to_end(self, follower: Follower, last_words: ExitStack) -> int:
         """Follow a run, and print its outcome. `last_words` is unwound after the worker has logged its own."""
@@ -168,7 +166,11 @@ class Foreground:
                 last_words.callback(say, hint)
             else:
                 say(hint)  # the log of a job ends with its error
-        code = await self._print_outcome(execution)
+        return await self._finish(follower)
+
+    async def _finish(self, follower: Follower) -> int:
+        """Print the outcome of the ended run, and stay the worker of its children that still roll back."""
+        code = await self._print_outcome(follower.execution)
         if self._is_worker:
             await follower.wait_for_child_rollbacks()
         return code
