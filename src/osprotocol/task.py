@@ -162,6 +162,7 @@ def task(
     cancel: Cancel | CancelDict | None = None,
     labels: Mapping[str, str] | None = None,
     limit: Limit | None = None,
+    step_limit: Limit | None = None,
     head_start: timedelta | float | None = None,
     budget: Budget | None = None,
     on_status_change: Callable[[RunStatus], Any] | None = None,
@@ -177,6 +178,7 @@ def task(function: Any = None, /, **settings: Any) -> Any:
         function: the function, if the decorator has no parentheses.
         **settings: the options of `step`, such as `retry` and `timeout`, which apply to each attempt of the function;
             and the other options of `workflow`, such as `name`, `title`, `queue`, `keep`, `schedule` and `limit`.
+            `limit` counts the task's runs. `step_limit` is the `limit` of its step, and counts each try.
 
     Survives a crash: the run. A function that was interrupted runs again, unless it has `at_most_once`.
 

@@ -107,6 +107,7 @@ class Step(Protocol[P, R_co]):
         process: bool | None = None,
         transaction: Callable[[], Any] | str | None = None,
         ignore_changes: tuple[str, ...] | None = None,
+        limit: Limit | None = None,
     ) -> Step[P, R_co]:
         """Return a copy of the step with different options, as in `step`. Options that you omit do not change."""
 
@@ -190,6 +191,7 @@ def step(
     process: bool = False,
     transaction: Callable[[], Any] | str | None = None,
     ignore_changes: tuple[str, ...] = (),
+    limit: Limit | None = None,
 ) -> Callable[[Callable[P, R]], Step[P, R]]: ...
 def step(function: Any = None, /, **options: Any) -> Any:
     """Decorate a function as a step. Its result is stored, so a completed step never runs again in its run.
@@ -217,6 +219,8 @@ def step(function: Any = None, /, **options: Any) -> Any:
         ignore_changes: a tuple of parameter names. If a deploy changes, adds or removes these arguments of a completed
             call, the call with the new value is skipped, and the old result stays. Unless that is harmless, as for a
             reworded text, use `Context.patched`.
+        limit: a `Limit` on how many tries execute at once, or begin within a period, across all workers. The wait
+            for it counts for the run's timeout, and not for the step's.
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 
@@ -243,6 +247,11 @@ def _results_of_steps(name: str | None) -> list[Codec[Any]]:
     return [one.result for ref in _steps.valuerefs() if (one := ref()) is not None and one.options.name == name]
 
 
+def _limited_steps() -> list[StepOptions]:
+    """Return the options of this process's steps that have a limit."""
+    return [one.options for one in list(_steps.values()) if one.options.limit is not None]
+
+
 def _has_process_steps() -> bool:
     return any(one.options.process for one in list(_steps.values()))
 
@@ -260,6 +269,8 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
     if options.transaction is not None:
         others = {"process": options.process, "at_most_once": options.at_most_once}
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
+    if options.limit is not None:
+        options = replace(options, limit=_named_step_limit(options.limit, options.name))
     note_application(function)
     marked = cast(Any, _plain(function, options))
     marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options, is_task_kept), marked=marked)
@@ -269,7 +280,31 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
 
 def _with_options(function: Callable[..., Any], options: StepOptions, /, **changes: Any) -> Any:
     given = step_options({name: value for name, value in changes.items() if value is not None})
+    if "limit" in given:  # calls that only have names of their own still share it
+        given["limit"] = _named_step_limit(given["limit"], options.name)
     return mark_step(function, replace(options, **given))
+
+
+def _named_step_limit(limit: Limit, step_name: str) -> Limit:
+    """Return a step's limit with a name, which the limit of no workflow may have."""
+    name = limit.name or step_name
+    for known in list(_workflows.values()):
+        if known.options.limit is not None and known.options.limit.name == name:
+            raise _shared_name_error(name, known.name, step_name)
+    return limit if limit.name else limit._with_name(name)
+
+
+def _check_name_of_run_limit(limit: Limit | None, workflow_name: str) -> None:
+    if limit is None or limit.name is None:
+        return
+    for options in _limited_steps():
+        if options.limit is not None and options.limit.name == limit.name:
+            raise _shared_name_error(limit.name, workflow_name, options.name)
+
+
+def _shared_name_error(name: str, workflow_name: str, step_name: str) -> InvalidOptionError:
+    users = f"the runs of {workflow_name!r} and the step {step_name!r}"
+    return InvalidOptionError("Limit.name", f"{name!r} limits {users}, but runs and steps share no limit; rename one")
 
 
 def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
@@ -559,6 +594,8 @@ class Workflow(Generic[P, R]):
         self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
         changed.run_options = run_options("with_options", options or None, given, self.run_options)
+        if limit is not None:
+            _check_name_of_run_limit(changed.run_options.limit, self.name)
         return changed
 
     def _key_of(self, limit: Limit, data: bytes) -> str | None:
@@ -679,6 +716,7 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     defined._edition, defined._edition_by_former = editions_of(defined.function, defined.version, *kinds)
     defined.code = defined.version or defined._edition
     limit = defined.options.limit
+    _check_name_of_run_limit(limit, defined.name)
     defined._key_code = key_code_of(defined.function, limit.key_of if limit else None, Workflow)
     _workflows[defined.name] = defined
     note_application(defined.function)

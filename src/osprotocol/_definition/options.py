@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
 from functools import cache
 from inspect import Parameter
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._definition.transactions import TransactionSource
 from osprotocol._foundation.clock import SystemClock
@@ -22,6 +22,9 @@ from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunOptionsDict, no_options
 from osprotocol.protocol.timeout import Timeout
 
+if TYPE_CHECKING:
+    from osprotocol.protocol.limit import Limit
+
 _SETTINGS = ("name", "version", "title", "options", "strict", "queue", "keep", "keep_stream", "schedule", "zone")
 _RUN_OPTIONS = (
     "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget", "expires",
@@ -35,7 +38,7 @@ _INSTEAD_OF_CELERY_OPTION = {
     "autoretry_for": "write retry=3, or retry=Retry(should_retry=...)",
     "time_limit": "write timeout=60",
     "soft_time_limit": "write timeout=60, and check current_step().cancelled",
-    "rate_limit": "write limit=Limit(starts=10, per=60)",
+    "rate_limit": "write step_limit=Limit(starts=10, per=60)",
     "acks_late": "remove it: a task runs again if its worker dies",
     "ignore_result": "write keep=0",
 }
@@ -56,6 +59,7 @@ class StepOptions:
         process: the step executes in its own process.
         transaction: where the step's rows and its receipt are committed together.
         ignore_changes: the parameters whose arguments may differ from those of a recorded call.
+        limit: what each try waits for. Once the step is defined, it has a name.
     """
 
     name: str
@@ -68,6 +72,7 @@ class StepOptions:
     process: bool = False
     transaction: TransactionSource | None = None
     ignore_changes: tuple[str, ...] = ()
+    limit: Limit | None = None
 
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:
@@ -94,7 +99,20 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
             raise InvalidOptionError(f"step.{flag}", "must be True or False")
     if not isinstance(given.get("codec"), StepCodec | None):
         raise InvalidOptionError("step.codec", f"must be a StepCodec, not {given['codec']!r:.60}")
+    _check_step_limit(given.get("limit"), "step.limit")
     return options
+
+
+def _check_step_limit(limit: Any, option: str) -> None:
+    if limit is None:
+        return
+    from osprotocol.protocol.limit import Limit  # most programs never need it
+
+    if not isinstance(limit, Limit):
+        examples = "Limit(5), or Limit(starts=10, per=1)"
+        raise InvalidOptionError(option, f"must be a Limit, such as {examples}, not {limit!r:.60}")
+    if limit.when_full != "wait":
+        raise InvalidOptionError(option, f"a step always waits, so remove when_full={limit.when_full!r}")
 
 
 def workflow_settings(given: dict[str, Any]) -> dict[str, Any]:
@@ -117,10 +135,15 @@ def task_settings(given: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]
     """
     for name in (name for name in given if name in _INSTEAD_OF_CELERY_OPTION):
         raise InvalidOptionError(f"task.{name}", f"is an option of Celery; {_INSTEAD_OF_CELERY_OPTION[name]}")
-    of_step = [one.name for one in fields(StepOptions) if one.name not in _SETTINGS]
+    of_step = [one.name for one in fields(StepOptions) if one.name not in (*_SETTINGS, "limit")]
+    of_step.append("step_limit")  # a task's `limit` is that of its runs
     _reject_unknown("task", given, tuple(dict.fromkeys((*of_step, *_SETTINGS, *_RUN_OPTIONS))))
     settings = workflow_settings({name: value for name, value in given.items() if name not in of_step})
-    return step_options({name: value for name, value in given.items() if name in of_step}), settings
+    options = {name: value for name, value in given.items() if name in of_step}
+    if "step_limit" in options:
+        options["limit"] = options.pop("step_limit")
+        _check_step_limit(options["limit"], "task.step_limit")
+    return step_options(options), settings
 
 
 def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Parameter]) -> tuple[str, str] | None:

@@ -18,7 +18,7 @@ from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.messenger import Messenger
 from osprotocol._engine.pausing import set_paused
 from osprotocol._engine.pruning import Prune
-from osprotocol._engine.runs import creations, interrupts, overflow, retention, retry_fork, schedules
+from osprotocol._engine.runs import creations, interrupts, overflow, retention, retry_fork, schedules, step_queues
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import accept, accept_many, accept_within
@@ -201,6 +201,7 @@ class EmbeddedEngine:
             self.store.follow()
             # Also after a rejoin or with new workflows: no notification covers what came due or was parked meanwhile.
             self.worker.on_joined = self.timers.sweep
+            self.router.on_failover.append(lambda: self.worker.step_limits.restate_slots(self.worker.key))
             await self._membership.join()
         else:
             self.notices.on_pending = self.router.feed.hurry
@@ -209,6 +210,8 @@ class EmbeddedEngine:
         self.router.feed.ensure()
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
+        if transaction.step_queues is not None or transaction.may_affect_step_waits:
+            step_queues.fill_all(transaction)  # first, so that this commit can claim the runs that it wakes
         admit(transaction)
         messages.log_unread(transaction)
         if API in sys.modules:

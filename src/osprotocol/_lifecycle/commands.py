@@ -495,6 +495,24 @@ BY_NEW_CODE = '{"by":"code"}'
 """The value of its event."""
 
 
+class QueueStep(NamedTuple):
+    """A try of a step has to wait for its limit. `until` is the end of a pause."""
+
+    epoch: int
+    position: str
+    step: str
+    limit: str
+    reason: str
+    until: int | None = None
+
+
+class WakeStep(NamedTuple):
+    """It is the turn of a step that waits for its limit, so it may ask again."""
+
+    position: str
+    step: str
+
+
 class WakeRollback(NamedTuple):
     """The work about which a rollback has asked a person may have ended."""
 
@@ -595,6 +613,8 @@ Command = (
     | Reconsider
     | WakeForNewCode
     | WakeRollback
+    | QueueStep
+    | WakeStep
     | ChildChanged
     | ChildSpent
     | Note

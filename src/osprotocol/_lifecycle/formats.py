@@ -22,7 +22,9 @@ SAGAS: Final = 5
 FINISHED_WORK: Final = 6
 """Work that 0.5.0 would skip or cut off: a cleanup behind an `except` clause that it judges by its spelling, and the
 tools for which another tool's error has waited."""
-NEWEST_FORMAT: Final = FINISHED_WORK
+STEP_LIMITS: Final = 7
+"""Steps that wait for a limit, which 0.5.0 would execute at once."""
+NEWEST_FORMAT: Final = STEP_LIMITS
 
 
 def tried_field(format: int) -> str:

@@ -16,6 +16,8 @@ from osprotocol._values.json import encode
 from osprotocol.errors import FencedError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
 
+_ANSWERS = ("request.closed", "child.ended", "step.woken")
+
 
 def child_category(state: RunState | None) -> str:
     """Return how a child counts for its parent: ``moving``, ``waiting``, ``ended``, or "" before it exists."""
@@ -212,10 +214,10 @@ class Transition:
             self.emit("run.pause-settled")
 
     def _is_answered(self) -> bool:
-        """Return whether a person, a message or a child makes the run ready, which then goes before newer runs."""
+        """Return whether an answer, a child or a step's turn makes the run ready, which then goes before newer runs."""
         state = self.state
         return any(
-            (event.type in ("request.closed", "child.ended") and (event.number == state.wake or not state.attempt))
+            (event.type in _ANSWERS and (event.number == state.wake or not state.attempt))
             or (event.type == "run.parked" and 0 < state.wake < event.number)  # the answer came while it was parking
             for event in self.events
         )

@@ -51,16 +51,17 @@ class NotifyPayload:
         if ready_at is not None:
             self.ready += 1
             self.workflows.add(_ANY_WORKFLOW)
-        self._note_due(due_at)
+        self.note_due(due_at)
 
     def note(self, state: RunState, first: int) -> None:
         """Add a changed run, with the number of its first new event."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
         self.ready += state.ready_at is not None
         self.workflows.add(lane_checksum(state))
-        self._note_due(state.timer_at if state.expires_at or state.keep_us else state.due_at)
+        self.note_due(state.timer_at if state.expires_at or state.keep_us else state.due_at)
 
-    def _note_due(self, at: int | None) -> None:
+    def note_due(self, at: int | None) -> None:
+        """Add a timer."""
         if at is not None:
             self.due_at = at if self.due_at is None else min(at, self.due_at)
 
@@ -70,7 +71,7 @@ class NotifyPayload:
             self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
         self.ready += other.ready
         self.workflows |= other.workflows or {_ANY_WORKFLOW}
-        self._note_due(other.due_at)
+        self.note_due(other.due_at)
         self.has_deleted = self.has_deleted or other.has_deleted
         self.has_workers = self.has_workers or other.has_workers
         self.is_urgent = self.is_urgent or other.is_urgent

@@ -468,9 +468,9 @@ class Store:
             touched |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
         mine = wanted | (touched & self.owned.keys())
         if self.owner is not None:  # a worker looks for all that is ready or due when it joins
-            ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
+            ready, *due = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
             self.ready += ready
-            self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
+            self.due_at = min((at for at in (self.due_at, *due) if at is not None), default=None)
         changes = {}
         for key in sorted(mine):
             try:

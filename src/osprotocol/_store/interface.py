@@ -38,6 +38,8 @@ class CommitBatch:
                 store.owned[key] = state
             else:
                 store.owned.pop(key, None)
+        if (due_at := transaction.step_limit_due_at) is not None:
+            store.due_at = min(due_at, store.due_at or due_at)
 
     def fail(self, transaction: Transaction | None, failure: OSProtocolError, cause: Exception) -> OSProtocolError:
         """Give every operation the failure, and return it. Claims may have committed, so the claimer releases them."""
@@ -162,7 +164,7 @@ class Store(Protocol):
         has_external_commits: another process has committed since this was set to False.
         ready: about how many runs other processes have left unclaimed since this was set to 0.
         predicted: the likely state of that run, if it is a single new one. It has no id yet.
-        due_at: the earliest due instant among the runs that other processes changed since this was set to None.
+        due_at: the earliest timer of others' runs, or of a step's limit, that has changed since this was set to None.
         external_commits, deletions, commits: count commits of other processes, deletions of runs, and own commits
         failovers, losses: count changes of the server, and those that lost events which this process has seen.
     """

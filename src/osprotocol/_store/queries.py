@@ -17,6 +17,7 @@ DEATHS = "deaths & 1023"
 """The count in the column ``deaths``. On PostgreSQL, its other bits hide a run from old workers: see version_8.sql."""
 _LONG = ("payload", "schema", "answer")
 """The large columns of a request, which not every query needs."""
+_STEP_LIMIT_DUE_AT = "(SELECT due_at FROM step_limits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT 1)"
 _LANE = "(workflow || coalesce(' ' || queue, ''))"
 """Ready runs are indexed by workflow and by the queue of their start, so no claim reads another queue's backlog."""
 _MAY_EXPIRE = "/* indexed */ (expires_at IS NOT NULL) AND started_at IS NULL AND ended_at IS NULL"
@@ -110,6 +111,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
         "{place}": place,
         "{instr}": instr,
         "{lane}": _LANE,
+        "{step_limit_due_at}": _STEP_LIMIT_DUE_AT,
         "{may_expire}": _MAY_EXPIRE,
         "{is_kept}": _IS_KEPT,
         "{delete_at}": f"(ended_at + keep_us + {DELETE_EVERY_US - 1}) / {DELETE_EVERY_US} * {DELETE_EVERY_US}",
@@ -128,7 +130,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
     queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
     queries |= read_queries("_store", "timeouts.sql") | read_queries("_store", "outlines.sql")
-    queries |= read_queries("_store", "parts.sql")
+    queries |= read_queries("_store", "parts.sql") | read_queries("_store", "step_limits.sql")
     queries |= read_queries(package, "queries.sql")
     lanes, selected = queries.pop("with_ready_lanes"), queries.pop("and_is_selected")
     ready = queries["ready_runs"].replace("{with_ready_lanes}", lanes)

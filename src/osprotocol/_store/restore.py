@@ -10,6 +10,7 @@ from typing import Any
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
+from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.holds import RESTORED, attention_for
 from osprotocol._lifecycle.notices import (
     LIKE_RESTORED,
@@ -92,7 +93,8 @@ def _must_hold(transaction: Transaction, run: RunState, backup_at: int) -> bool:
         return False
     if _is_answered_after_warning(transaction, run, backup_at):
         return False
-    return _has_work(run) or _may_be_cancelled(run) or not _asks_only_people(run)
+    has_queued_step = run.format >= STEP_LIMITS and bool(transaction.rows("step_waits_of_run", run.key))
+    return has_queued_step or _has_work(run) or _may_be_cancelled(run) or not _asks_only_people(run)
 
 
 def _is_answered_after_warning(transaction: Transaction, run: RunState, backup_at: int) -> bool:

@@ -29,6 +29,7 @@ from osprotocol._lifecycle.commands import (
     Vote,
 )
 from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.pauses import gate_above
 from osprotocol._lifecycle.state import (
     Decision,
@@ -170,6 +171,12 @@ class Transaction(ABC):
     """The `failures` that are caused by the written data, and not by the state of the database."""
     is_dry = False
     """It only looks for the reads of an operation, which must then change nothing outside of it."""
+    step_queues: object = None
+    """The queues of steps that it has opened, which the engine stores as its last step."""
+    step_limit_due_at: int | None = None
+    """The earliest timer that it has set for one of them."""
+    may_affect_step_waits = False
+    """It has changed the row of a run whose steps may wait for a limit."""
     _staged_logs: tuple[LogRow, ...] = ()
 
     def __init__(self, cache: Cache, now: int) -> None:
@@ -504,6 +511,8 @@ class Transaction(ABC):
         keeps_row = light and before and state.policy is before.policy and state.retrying == before.retrying
         if not keeps_row:
             altered.is_rewritten = True
+            if state.format >= STEP_LIMITS:
+                self.may_affect_step_waits = True
             former_queue = None if before is None else before.line
             if state.line is not None or former_queue is not None:
                 self._stage_queues(state, former_queue, is_new=before is None)

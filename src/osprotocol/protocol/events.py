@@ -22,7 +22,7 @@ EventType = Literal[
     "run.successor-deleted", "runs.deleted", "run.continued", "request.carried", "request.reused", "run.limit-changed",
     "run.joined", "run.format-raised", "run.draining", "run.delay-skipped",
     "step.started", "step.postponed", "step.retrying", "step.completed", "step.failed", "step.spent", "steps.running",
-    "attempt.late-result", "sleep.started", "sleep.completed", "value.recorded",
+    "step.queued", "step.woken", "attempt.late-result", "sleep.started", "sleep.completed", "value.recorded",
     "child.started", "child.moving", "child.waiting", "child.held", "child.spent", "child.ended", "child.completed",
     "request.opened", "request.changed", "request.voted", "request.delegated", "request.escalated", "request.closed",
     "request.reopened", "request.completed",

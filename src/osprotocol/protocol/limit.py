@@ -1,4 +1,4 @@
-"""Limit: how many runs may be unfinished at the same time, and how many may start within a period."""
+"""Limit: how many runs or steps may be unfinished at the same time, and how many may start within a period."""
 
 from __future__ import annotations
 
@@ -21,7 +21,11 @@ class Limit(Options):
     A run holds its slot until it ends, even while it waits for people. A child run needs no slot if a parent run holds
     one, but it counts as a start. Changing a workflow's limit also affects the runs that are already queued.
 
-    Survives a crash: the slots and the queued runs.
+    On a step, it counts tries instead of runs, across all workers, and tenants take turns. A try holds its slot while
+    its function executes. `name` defaults to the step's name, and must differ from the names of the limits of runs.
+    `key` gets the step's arguments, without ``self``. `when_full` does not apply.
+
+    Survives a crash: the slots, and the queued runs and steps.
 
     Attributes:
         runs: the concurrency limit: how many runs may hold a slot at the same time.
@@ -71,6 +75,11 @@ class Limit(Options):
             raise InvalidOptionError(
                 "Limit.starts", "needs per, and per needs starts: Limit(starts=60, per=60) is 60 a minute"
             )
+
+    def _with_name(self, name: str) -> Limit:
+        """The same limit with another name."""
+        key = self.key_of or self.key
+        return Limit(self.runs, self.starts, key=key, name=name, when_full=self.when_full, per_ms=self.per_ms)
 
     def _with_key(self, key: str | None) -> Limit:
         """The same limit with another key."""

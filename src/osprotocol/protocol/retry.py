@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import Any, ClassVar, Literal, TypedDict
 
 from osprotocol import _compat
+from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms, span_ms
 
 _MAX_DELAY_MS = 60_000
@@ -26,14 +27,21 @@ class RetryLater(Exception):
 
     Args:
         after: seconds, or a timedelta.
+        pause_limit: also let no other try begin for that time that shares the step's limit and key, in any worker. It
+            applies even if no retries are left. Without a limit on the step, it is an error.
     """
 
+    pause_limit = False
     _is_last = True  # for one that an earlier release has recorded
 
-    def __init__(self, after: float | timedelta) -> None:
+    def __init__(self, after: float | timedelta, *, pause_limit: bool = False) -> None:
         super().__init__(after)
         self.after_ms = span_ms(after, "RetryLater.after") or 0
         self._is_last = False
+        if not isinstance(pause_limit, bool):
+            raise InvalidOptionError("RetryLater.pause_limit", f"must be True or False, not {pause_limit!r:.60}")
+        if pause_limit:  # other instances are stored as earlier releases stored them
+            self.pause_limit = True
 
     def __str__(self) -> str:
         return f"asked for a retry after {self.after_ms / 1_000:g} s" + ", but no retries are left" * self._is_last

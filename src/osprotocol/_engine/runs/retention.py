@@ -10,6 +10,7 @@ from functools import partial
 
 from osprotocol._engine.runs import admission, deleted_ticks, reapproval
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.interrupts import counts_as
 from osprotocol._lifecycle.notices import LIKE_VETO
 from osprotocol._lifecycle.state import RunState
@@ -323,6 +324,8 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
     admission.remember_starts(transaction, states, quotas)
     for query in _DELETE_QUERIES:
         transaction.change_many(query, keys)
+    # A process of an earlier release may have ended them.
+    transaction.change_many("delete_step_waits", ((state.key,) for state in states if state.format >= STEP_LIMITS))
     transaction.change_many("move_starts", moves)
     for query in _ERASE_QUERIES:
         transaction.change_many(query, sorted((state.id,) for state in states))

@@ -36,7 +36,13 @@ from osprotocol._store.decisions import note_unused
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Grouped, Operation, Transaction
 from osprotocol._text.excerpts import item_details, with_items
 from osprotocol._values.json import decode, encode
-from osprotocol.errors import ApprovalRejectedError, OSProtocolError, RunTimedOutError, StoreError
+from osprotocol.errors import (
+    ApprovalRejectedError,
+    OSProtocolError,
+    RunTimedOutError,
+    StoreError,
+    WorkflowDefinitionError,
+)
 from osprotocol.protocol.retry import RetryLater
 
 
@@ -101,6 +107,8 @@ class Completer:
     async def _fail(self, attempt: Attempt, error: BaseException) -> None:
         """Fail or retry an attempt. A retry that has only replayed its failure first tries that work itself."""
         failure, causes = _as_exception(error), causes_of(error)
+        if isinstance(error, RetryLater) and error.pause_limit and not causes:  # and not passed on from a step
+            failure = error = _pause_outside_step(attempt, error)
         is_retryable = None
         if replayed := replayed_failures(attempt, causes):
             is_retryable = await self._is_retryable(attempt, failure)
@@ -347,6 +355,14 @@ def _rolls_back_first(attempt: Attempt) -> bool:
     supervisor_of(attempt).halt("timeout")
     attempt.pump()
     return True
+
+
+def _pause_outside_step(attempt: Attempt, request: RetryLater) -> Exception:
+    """Return the error for a workflow whose own code has asked to pause a limit."""
+    problem = "RetryLater(pause_limit=True) pauses the limit of a step; raise it in a step that has limit="
+    error = WorkflowDefinitionError(attempt.claim.workflow.name, problem)
+    error.__cause__ = request
+    return error
 
 
 def _as_exception(error: BaseException) -> Exception:

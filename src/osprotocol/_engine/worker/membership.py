@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from osprotocol._engine.runs import waiting_rollbacks
+from osprotocol._engine.runs import step_queues, waiting_rollbacks
 from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.jams import Jams
@@ -108,6 +108,7 @@ class Membership:
         try:
             self._worker.key = self._store.owner = await self._writer.execute(register)
             self._revision = None
+            self._worker.step_limits.restate_slots(self._worker.key)  # before those of its earlier row are freed
             await self._reap_dead()
             if await _query(self._store, self._writer, "find_setting", restore.MARK):
                 while await self._writer.execute(restore.hold_unfinished_runs):
@@ -122,6 +123,7 @@ class Membership:
         self._worker.on_joined()
         reconsider(self._worker)
         wake_for_messages(self._worker)
+        self._worker.step_limits.review()
         self._writer.put_quietly(waiting_rollbacks.wake_after_upgrade)
         self._schedule_check()
 
@@ -229,6 +231,9 @@ class Membership:
                 self._worker.on_joined()  # sets the timer for the next tick
 
     def _update_peers(self, living: list[Peer]) -> None:
+        has_lost_peer = not {peer.key for peer in self._living} <= {peer.key for peer in living}
+        if has_lost_peer and living and living[0].key == self._worker.key:
+            self._worker.step_limits.review()  # the code that has left may have set their numbers
         self._living, now = living, self._clock.now()
         peers = [peer for peer in living if peer.key != self._worker.key]
         peer_facts = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
@@ -358,5 +363,6 @@ def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int
 
     transaction.preload(held)
     transaction.for_each(release, held)
+    step_queues.free_slots_of(transaction, key)
     waiting_rollbacks.wake_after_loss_of(transaction, key)
     return len(held)

@@ -1,4 +1,4 @@
-"""Fires due timers: the sleeps, deadlines, expiries and retries of every run in the store, schedules and ``keep``."""
+"""Fires due timers: the sleeps, deadlines, expiries and retries of all runs, schedules, step limits and ``keep``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from osprotocol._engine.runs import cleanups, retention, schedules
+from osprotocol._engine.runs import cleanups, retention, schedules, step_queues
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._lifecycle import commands as c
@@ -23,7 +23,7 @@ _POSTPONED_US = 10 * US_PER_S
 
 
 class _Due(NamedTuple):
-    """The runs that a sweep handles, and when the next stored timer, expiry and deletion are due."""
+    """The runs that a sweep handles, and when the next stored timer, expiry, deletion and step limit are due."""
 
     keys: list[int]
     event_by_key: dict[int, int]
@@ -31,6 +31,7 @@ class _Due(NamedTuple):
     timer_at: int | None
     expires_at: int | None
     delete_at: int | None
+    step_limit_at: int | None
 
 
 class _Swept(NamedTuple):
@@ -102,6 +103,8 @@ class DueTimers:
         self._items += due.keys
         ours = self._run_timers(transaction, due.keys)
         upcoming = [due.timer_at, due.expires_at, *self._further_timers(transaction)]
+        if due.step_limit_at is not None:
+            upcoming.append(step_queues.open_due(transaction, due.step_limit_at))
         tick_at = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
 
         upcoming += [tick_at, *self._retry_at_by_item.values()]
@@ -122,7 +125,7 @@ class DueTimers:
         rows = transaction.rows("due_runs", now, self._worker.key, now - _OTHERS_DUE_US, most)
         skipped = {key for key, _ in self._undecided_event_by_key.items() & rows}
         found = [key for key, _ in rows if key not in skipped]
-        [(timer_at, expires_at, delete_at)] = transaction.rows("next_due", now)
+        [(timer_at, expires_at, delete_at, step_limit_at)] = transaction.rows("next_due", now)
         if expires_at is not None and expires_at <= now:
             expiring = transaction.rows("expiring_runs", now, most)
             found += [key for key, at in expiring if at <= now]
@@ -130,7 +133,7 @@ class DueTimers:
         keys = [key for key in found if key not in postponed][: self._at_once]
         reached = skipped.union(keys)
         event_by_key = {key: event for key, event in rows if key in reached}
-        return _Due(keys, event_by_key, timer_at, expires_at, delete_at)
+        return _Due(keys, event_by_key, timer_at, expires_at, delete_at, step_limit_at)
 
     def _further_timers(self, transaction: Transaction) -> list[int]:
         """Return the instants that ``next_due`` misses: timers set in this commit, and those left to a run's worker."""

@@ -16,6 +16,7 @@ from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.journal_loader import catch_up
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.parent_clocks import ParentClocks
+from osprotocol._engine.worker.step_limits import StepLimits
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._foundation import limits
@@ -115,6 +116,7 @@ class Worker:
         self.claimer = Claimer(self, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claimer.on_ready, threads)
         self.processes = StepProcesses()
+        self.step_limits: StepLimits = StepLimits(writer, clock)
         self.parent_clocks = ParentClocks(self)
         self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
         self.claimer.capacity.watch(concurrency)

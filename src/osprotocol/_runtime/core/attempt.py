@@ -18,6 +18,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.saga_records import STARTED
 from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
 from osprotocol._runtime.calls.describe import Caller
@@ -59,6 +60,22 @@ executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt",
 """The attempt whose code or step runs in this context."""
 
 
+class Limits(Protocol):
+    """The limits of steps, which all workers share; see `_engine/worker/step_limits.py`."""
+
+    def ask(self, out: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
+        """Take a slot, or join the queue. The slot must be released unless the answer is False."""
+
+    def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
+        """Free a slot, and let no try of its limit begin for a while."""
+
+    def step_aside(self, out: WriteBuffer, position: str) -> None:
+        """Pass on the room that is kept for a woken step, which cannot use it now."""
+
+    def leave(self, out: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
+        """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
+
+
 class Host(Owner, Protocol):
     """Executes attempts: the worker of this process."""
 
@@ -73,6 +90,9 @@ class Host(Owner, Protocol):
     accepts: bool
     queues: frozenset[str] | None
     variables: contextvars.Context
+
+    @property
+    def step_limits(self) -> Limits: ...
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
         """Finish an attempt whose code returned or raised."""
@@ -428,7 +448,7 @@ class Attempt:
             self.stop_steps(cancellation.exposed_steps())  # their code gets the cancel after the cleanup
             self.pump()
         elif was_held_back and not (self.scheduler.busy or self.scheduler.foreign):
-            self.residence.rest()
+            self.cancellation.rest()
 
     def stop_steps(self, branches: Iterable[Branch]) -> None:
         """Stop the steps that these branches execute, ahead of the run's cancel or timeout."""
@@ -456,7 +476,7 @@ class Attempt:
         if self.diagnostics.error is not None and not (self.gate.is_paused or self._owes_undos):
             self.worker.fail_attempt(self, self.diagnostics.error)
         else:
-            self.residence.rest()
+            self.cancellation.rest()
 
     # --------------------------------------------------------------- mismatches
 

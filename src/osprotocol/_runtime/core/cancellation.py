@@ -22,7 +22,7 @@ from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
 from osprotocol._runtime.core.cleanup import was_raised_in_cleanup
-from osprotocol._runtime.core.cleanup_clock import NEVER_US, CleanupClock
+from osprotocol._runtime.core.cleanup_clock import CleanupClock
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.shield import Shield, interrupted_cleanup
@@ -75,6 +75,7 @@ class Cancellation:
 
     unfinished: c.UnfinishedCleanup | None = None
     _shield: Shield | None = None
+    _behind_limits: set[Branch] | None = None
 
     def __init__(self, journal: Journal, gate: Gate) -> None:
         self._journal, self._claim, self._gate, self._scheduler = journal, journal.claim, gate, gate.scheduler
@@ -300,12 +301,33 @@ class Cancellation:
         """Keep the wait for a thread or process that other runs have from using up the time for a cleanup."""
         stops = self.is_cleaning_up and is_alone and not self.stragglers
         if stops:
-            self.clock.restart(self._claim.owner.clock.now() + NEVER_US)
+            self.clock.stop()
         try:
             yield
         finally:
             if stops and not self._claim.is_over:
                 self._record_wait()
+
+    @contextmanager
+    def waiting_for_limit(self, branch: Branch) -> Iterator[None]:
+        """Note that a branch waits for the limit of its step, which may be a cleanup, or become one."""
+        waiting = self._behind_limits = self._behind_limits or set()
+        waiting.add(branch)
+        try:
+            with self._journal.residence.pinned_if_cancelled():
+                yield
+        finally:
+            waiting.remove(branch)
+            if self.is_cleaning_up and self.clock.is_stopped and not self._claim.is_over:
+                self._record_wait()
+
+    def rest(self) -> None:
+        """Let an attempt rest in which nothing executes. Its cleanup has all the time that it waits for a limit."""
+        if self._behind_limits and self.is_cleaning_up:
+            is_cleanup_queued = not all(map(self._gate.is_blocked, self._behind_limits))
+            if is_cleanup_queued and not self.clock.is_stopped:
+                self.clock.stop()
+        self._journal.residence.rest()
 
     def predecessor_of(self, branch: Branch) -> Straggler | None:
         """Return a straggler that the next operation of a branch has to wait for."""

@@ -44,6 +44,15 @@ class CleanupClock:
         """Whether the run has a ``graceful_timeout_ms`` of its own."""
         return not _has_default_limit(self._claim.state)
 
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the last `restart` was for a wait without an end."""
+        return self._restarted_at > self._claim.owner.clock.now() + NEVER_US // 2
+
+    def stop(self) -> None:
+        """Count no time until the next `restart`."""
+        self.restart(self._claim.owner.clock.now() + NEVER_US)
+
     def deadline_after(self, since: int) -> int:
         """Return when the time is up for a cleanup that has no stored deadline, because a `ctx.saga` is open."""
         return max(since, self._restarted_at, self._delayed_until) + self.period_us

@@ -12,6 +12,7 @@ from osprotocol._foundation.clock import loop_s
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.state import Event
+from osprotocol._lifecycle.step_limits import STEP_WOKEN
 from osprotocol._runtime.core.attention import open_attention_request
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.gate import Gate
@@ -44,6 +45,7 @@ class Journal:
     has_new_outcome = _has_recorded = _is_limit_noted = False
     _timer_shifts: tuple[int, Event | None] = 0, None
     _slice_ends_s: float | None = None
+    _on_step_woken: Callable[[Event], None] | None = None
 
     def __init__(self, cursor: ReplayCursor, gate: Gate, out: WriteBuffer, residence: Residence) -> None:
         self.cursor, self.history = cursor, cursor.history
@@ -65,6 +67,10 @@ class Journal:
         """Keep events that arrive while the attempt is loading."""
         self.unread += tuple(events)
 
+    def listen_for_turns(self, on_step_woken: Callable[[Event], None]) -> None:
+        """Set what is called when it is the turn of a step that waits for its limit."""
+        self._on_step_woken = on_step_woken
+
     def apply(self, changes: Mapping[int, Change]) -> bool:
         """Take the run's new events, and call those who listen for them. Return whether timers have moved."""
         history, (state, events), self.unread = self.history, changes[self.claim.key], ()
@@ -75,6 +81,8 @@ class Journal:
                 history.note_shift(event)
             elif event.type in THREADS:
                 history.note_thread(event)
+            elif event.type == STEP_WOKEN and self._on_step_woken is not None:
+                self._on_step_woken(event)
             elif event.type in ANSWERS and (handler := self._scheduler.answers.get(history.note_answer(event) or "")):
                 with suppress(Unwind):  # the run was stopped meanwhile
                     handler(changes)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+from contextlib import AbstractContextManager, nullcontext
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
@@ -120,6 +121,10 @@ class StepCall(DescribedStep):
     def redefine(self, definition: StepDefinition, key: str | None = None) -> None:
         """Execute a stand-in or a wrapper of its function, perhaps with another idempotency key."""
         self.definition, self.key = definition, key or self.key
+
+    def time_limit_stopped(self) -> AbstractContextManager[None]:
+        """Return a block whose time does not count for a limit that spans all tries. Only an undo has one."""
+        return nullcontext()
 
     def mark_unstarted(self) -> None:
         """Note that its function will not be called after all."""

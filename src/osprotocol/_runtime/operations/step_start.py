@@ -1,4 +1,4 @@
-"""What a try of a step waits for before it begins: holds, the budget, a thread or process, and its start record."""
+"""What a try waits for before it begins: holds, the budget, a thread or process, its limit, and its start record."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_limit import LimitedTries
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import KEY
 from osprotocol._runtime.stored.markers import FirstStep
@@ -47,7 +48,7 @@ def begins_at_once(call: StepCall, slots: Slots | None) -> bool:
     return slots is None or (not attempt.worker.threads.is_exhausted and slots.take())
 
 
-async def wait_to_begin(call: StepCall, slots: Slots | None) -> Exception | None:
+async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None = None) -> Exception | None:
     """Wait until a try may begin, and take its slot. Return an error instead if a person has denied it more budget.
 
     Raises:
@@ -60,7 +61,7 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> Exception | None
     timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
-            if timer is not None and _may_wait(attempt, slots):
+            if timer is not None and (limited is not None or _may_wait(attempt, slots)):
                 attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.WAITS)
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
@@ -71,14 +72,24 @@ async def wait_to_begin(call: StepCall, slots: Slots | None) -> Exception | None
             try:
                 if slots is not None and attempt.worker.threads.is_exhausted:
                     attempt.gate.hold("shutdown")  # the run is parked, for another worker or for later
-                elif begins := await _commit_start(call, may_expire=timer is not None):
-                    return None
+                elif limited is None or await limited.take_slot():
+                    begins = await _commit_start(call, may_expire=timer is not None)
             finally:
                 if slots is not None and not begins:
                     slots.release()
+            if begins:
+                return None
+            if limited is not None:
+                await _wait_for_turn(attempt, limited, expires_at)
     finally:
         if timer is not None:
             timer.cancel()
+
+
+async def _wait_for_turn(attempt: Attempt, limited: LimitedTries, expires_at: int | None) -> None:
+    await limited.wait_for_turn(until=expires_at)
+    if expires_at is not None:
+        _expire(attempt)
 
 
 def _may_wait(attempt: Attempt, slots: Slots | None) -> bool:

@@ -98,10 +98,11 @@ class Try:
 
     Attributes:
         step: what its code sees of it. None until the function is about to be called.
+        abandoned_thread: ends with the thread that outlasts the try, if one does.
     """
 
     __slots__ = (
-        "_call", "_has_thread", "_is_abandoned", "_is_cleanup", "_is_discarded", "_number", "_slots", "started_at",
+        "_call", "_has_thread", "_is_cleanup", "_is_discarded", "_number", "_slots", "abandoned_thread", "started_at",
         "step",
     )  # fmt: skip
 
@@ -110,7 +111,8 @@ class Try:
         self.started_at = call.attempt.worker.clock.now()
         self.step: RunningStep | None = None
         self._is_cleanup = call.attempt.cancellation.is_delivered
-        self._has_thread = self._is_abandoned = self._is_discarded = False
+        self.abandoned_thread: asyncio.Future[Any] | None = None
+        self._has_thread = self._is_discarded = False
 
     # --------------------------------------------------------------- the verdict
 
@@ -124,14 +126,14 @@ class Try:
         if error is not None:
             has_died = isinstance(error, StepCrashedError) or is_worker_stopping(attempt)
             return Ending.CUT_OFF if is_unwanted or has_died or step.timeout_error else Ending.FAILED
-        if not (is_unwanted or self._is_abandoned):
+        if not (is_unwanted or self.abandoned_thread is not None):
             return Ending.FINISHED  # also if it has caught its own timeout, and chosen this result
         return Ending.CUT_OFF if step.has_seen_stop or self._has_caught_cancel() else Ending.FINISHED
 
     def _has_caught_cancel(self) -> bool:
         """Return whether a function that has returned was cancelled. No exception reaches a thread."""
         branch = self._call.branch
-        return not self._is_abandoned and (branch.is_withdrawn or branch.has_pending_cancel)
+        return self.abandoned_thread is None and (branch.is_withdrawn or branch.has_pending_cancel)
 
     @property
     def is_cancelled(self) -> bool:
@@ -152,7 +154,7 @@ class Try:
         """Record that the function has returned although it was cut off, so that a retry which repeats it says so."""
         call = self._call
         self._is_discarded = not call.definition.options.at_most_once  # or else a person decides, and needs no warning
-        is_recorded_by_cancel = self.is_cancelled and not self._is_abandoned
+        is_recorded_by_cancel = self.is_cancelled and self.abandoned_thread is None
         if is_recorded_by_cancel:
             return
         call.attempt.out.record_late(self.failure_entry(StoppedEarly()))
@@ -313,7 +315,7 @@ class Try:
 
     def _call_function(self, step: RunningStep, variables: contextvars.Context, *, has_django: bool = False) -> Any:
         self._has_thread = True  # each side sets its flag before it reads the other's
-        if self._is_abandoned:
+        if self.abandoned_thread is not None:
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         definition = self._call.definition
         function, args, kwargs = step.call
@@ -353,7 +355,7 @@ class Try:
     def _abandon(self, future: asyncio.Future[Any]) -> None:
         """Leave the thread running. Its outcome is recorded late, and only a retry can use it."""
         call, attempt = self._call, self._call.attempt
-        self._is_abandoned = True
+        self.abandoned_thread = future
         attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
         future.add_done_callback(self._record_late)
         is_unwanted = call.branch.is_withdrawn or self.is_cancelled or self.is_stopped  # or else it timed out

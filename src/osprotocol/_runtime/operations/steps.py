@@ -25,6 +25,12 @@ from osprotocol._runtime.operations.matching import check_recorded, load, replay
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
+from osprotocol._runtime.operations.step_limit import (
+    LimitedTries,
+    leave_earlier_queue,
+    pause_ms_of,
+    pause_without_limit,
+)
 from osprotocol._runtime.operations.step_retries import PlannedRetry, plan_retry, wait_for_retry
 from osprotocol._runtime.operations.step_reuse import reuse_earlier_work
 from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
@@ -40,6 +46,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol.errors import (
     NotAwaitedError,
     StepTimedOutError,
+    WorkflowDefinitionError,
 )
 from osprotocol.protocol.retry import RetryLater
 from osprotocol.workflow import step_definition
@@ -61,7 +68,11 @@ async def execute_step(
 
     # Reuse it: an earlier attempt has made the same call, or a person gives its outcome.
     call.prepare_records(recorded)
-    earlier = await reuse_earlier_work(call, recorded)
+    try:
+        earlier = await reuse_earlier_work(call, recorded)
+    except BaseException:
+        leave_earlier_queue(call)  # it was stopped before it could ask again
+        raise
     if earlier.outcome is not None:
         return _result_of(call, earlier.outcome)
 
@@ -137,13 +148,20 @@ class _Failure(NamedTuple):
 async def execute_tries(call: StepCall, failures: int) -> Any:
     """Try a step until it finishes or fails for good."""
     attempt, handled_by_workflow = call.attempt, sys.exception()
+    limited = None
+    if call.definition.options.limit is not None or attempt.history.queued_steps:
+        limited = await _limit_of(call, failures)
     slots = await _prepare(call)
     while True:
-        if not begins_at_once(call, slots) and (denied := await wait_to_begin(call, slots)) is not None:
+        if limited is not None:
+            denied = await limited.leaving_unless_it_begins(wait_to_begin(call, slots, limited))
+        else:
+            denied = None if begins_at_once(call, slots) else await wait_to_begin(call, slots)
+        if denied is not None:
             await _fail(call, record_of_failure(call, denied, failures), attempt.worker.clock.now())
         current = Try(call, slots, failures + 1)
         try:
-            data, result = await current.execute()
+            data, result = await (current.execute() if limited is None else _execute_limited(current, limited))
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
             try:
                 if not _is_step_error(error):
@@ -167,6 +185,33 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
             await wait_for_retry(call, verdict)
 
 
+async def _limit_of(call: StepCall, failures: int) -> LimitedTries | None:
+    """Return what the tries of a step wait for; None if it has no limit. The step fails if the key function does."""
+    attempt, limit = call.attempt, call.definition.options.limit
+    if limit is None:
+        leave_earlier_queue(call, has_lost_limit=True)
+        return None
+    try:
+        return LimitedTries(call, limit)
+    except WorkflowDefinitionError as error:
+        info = {**record_of_failure(call, error, failures), "traceback": traceback_of(error)}
+    await attempt.pass_boundary(call.branch, durable=False)
+    leave_earlier_queue(call)
+    await _fail(call, info, attempt.worker.clock.now())
+
+
+async def _execute_limited(current: Try, limited: LimitedTries) -> tuple[bytes, Any]:
+    raised = None
+    try:
+        return await current.execute()
+    except RetryLater as error:
+        raised = error
+        raise
+    finally:
+        limited.end_try(raised, current.abandoned_thread)
+        del raised  # a reference cycle
+
+
 def _is_step_error(error: BaseException) -> TypeGuard[Exception]:
     """Return False for a cancel or a signal, and for a misuse of the context, which repaired code executes again."""
     return isinstance(error, Exception) and not isinstance(error, NotAwaitedError)
@@ -177,6 +222,8 @@ async def _judge_error(call: StepCall, failed: Try, error: Exception, failures: 
     is_cut_off = failed.ending(error) is Ending.CUT_OFF
     if is_cut_off and await _leaves_no_outcome(call, failed, error):
         return None
+    if pause_ms_of(error) is not None and call.definition.options.limit is None:
+        error = pause_without_limit(call, error)
     trace = _trace_of_try(call, error, failures)
     if (retry := await plan_retry(call, error, failures, trace)) is not None:
         return retry

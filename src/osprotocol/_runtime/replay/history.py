@@ -70,6 +70,7 @@ class History:
         answered_holds: the ids of the answered attention requests that were about the whole run.
         held_children: the events which say that the cleanup of a child run needs attention.
         abandoned_threads: by its id, the event of each thread that undos may have to wait for.
+        queued_steps: the positions of the steps that have waited for a limit.
         mismatched_codes: the code versions that mismatched at the run's current point.
         interruption_event: the number of the newest event with which a cancel or the timeout reached this attempt.
         was_idle: the code had seen all outcomes when the run was parked, and there is no new one.
@@ -88,6 +89,7 @@ class History:
     answered_holds: frozenset[str] = frozenset()
     held_children: tuple[Event, ...] = ()
     abandoned_threads: Mapping[str, Event] = MappingProxyType({})
+    queued_steps: set[str] | None = None
     mismatched_codes: frozenset[str] = frozenset()
     interruption_event = 0
     was_idle = False
@@ -181,6 +183,11 @@ class History:
         if event.type == saga_records.THREAD_ENDED:
             del threads[thread]
         self.abandoned_threads = threads
+
+    def note_queued(self, event: Event) -> None:
+        """Note that a step has joined the queue of its limit."""
+        self.queued_steps = self.queued_steps or set()
+        self.queued_steps.add(event.position or "")
 
     def note_shift(self, event: Event) -> None:
         """Note that a pause was requested, took effect, or ended, or that retry delays were skipped."""

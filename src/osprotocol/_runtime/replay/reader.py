@@ -9,6 +9,7 @@ from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.formats import FIRST_FORMAT, SAFE_RECOVERY, STOPPED_WORK
 from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.state import Event
+from osprotocol._lifecycle.step_limits import STEP_QUEUED
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.interruptions import calls_in, crash_at
 from osprotocol._runtime.replay.records import Recorded
@@ -348,6 +349,9 @@ class JournalReader:
     def _timers_shifted(self, event: Event) -> None:
         self._history.note_shift(event)
 
+    def _step_queued(self, event: Event) -> None:
+        self._history.note_queued(event)
+
     def _thread_noted(self, event: Event) -> None:
         self._history.note_thread(event)
 
@@ -381,6 +385,7 @@ _READERS: dict[str, Callable[[JournalReader, Event], None]] = {
     ACCEPTED: JournalReader._accepted,
     **dict.fromkeys(TIMER_SHIFTS, JournalReader._timers_shifted),
     **dict.fromkeys(THREADS, JournalReader._thread_noted),
+    STEP_QUEUED: JournalReader._step_queued,
     PATCH: JournalReader._patch_taken,
     PUBLISHED: JournalReader._published,
     ANSWERED: JournalReader._call_answered,

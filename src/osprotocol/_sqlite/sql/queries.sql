@@ -134,7 +134,7 @@ SELECT key, expires_at FROM runs WHERE {may_expire} ORDER BY expires_at LIMIT ?2
 SELECT iif(count(ready_at), count(ready_at) + count(owner), 0), min(CASE
   WHEN ended_at IS NOT NULL THEN {delete_at}
   WHEN started_at IS NULL THEN coalesce(min(due_at, expires_at), due_at, expires_at) ELSE due_at
-END) FROM runs WHERE key IN (SELECT value FROM json_each(?));
+END), {step_limit_due_at} FROM runs WHERE key IN (SELECT value FROM json_each(?));
 
 -- name: events_of_run_since
 SELECT number, at, type, status, position, name, digest, started_at, value, title FROM journal WHERE run = ? AND id > ?

@@ -35,7 +35,13 @@
 -- workers       One row a process that works, or worked, here. It is alive while it holds its lock. `ended_at` is when
 --               it left, or when its runs were taken from it.
 -- deleted_starts
---               When deleted runs began, for as long as that counts against the rate of their limit.
+--               When deleted runs and the tries of steps began, for as long as that counts against the rate of their limit.
+-- step_limits   One row for each limit and key of steps that is paused or that tries wait for. It has the numbers that the
+--               last try asked with. No waiting try comes before `turn` and `queued_at`. A timer fills it at `due_at`.
+-- step_waits    The tries that wait for such a limit, in the order of `turn` and `queued_at`. One whose run was woken has
+--               left that order, and room is kept for it until `reserved_until`; see _engine/runs/step_queue.py.
+-- step_slots    The tries that execute under such a limit. A row belongs to its worker, and may outlast its run.
+--               `awaited_run` is the id of a run for which the step's code has been waiting for a while.
 -- joined_keys   The idempotency key of each start that joined another run, for as long as that run exists.
 -- messages      Append-only, until they are older than a week and than the work of every run that can still execute.
 --               `sent_as` stands for the id that the sender gave to it: with the same topic, it is the same message.
@@ -363,6 +369,49 @@ CREATE TABLE deleted_starts (
 ) STRICT;
 CREATE INDEX deleted_starts_line ON deleted_starts (line, at);
 CREATE INDEX deleted_starts_expiry ON deleted_starts (expires_at);
+
+CREATE TABLE step_limits (
+  line TEXT PRIMARY KEY,
+  name TEXT NOT NULL,
+  runs INTEGER,
+  starts INTEGER,
+  per_ms INTEGER NOT NULL,
+  turn INTEGER NOT NULL,
+  queued_at INTEGER NOT NULL,
+  paused_until INTEGER,
+  due_at INTEGER
+) STRICT;
+CREATE INDEX step_limits_due ON step_limits (due_at) WHERE due_at IS NOT NULL;
+
+CREATE TABLE step_waits (
+  run INTEGER NOT NULL,
+  position TEXT NOT NULL,
+  step TEXT NOT NULL,
+  line TEXT NOT NULL,
+  tenant TEXT NOT NULL,
+  since INTEGER NOT NULL,
+  turn INTEGER NOT NULL,
+  queued_at INTEGER NOT NULL,
+  reserved_until INTEGER,
+  PRIMARY KEY (run, position)
+) STRICT;
+CREATE INDEX step_waits_next ON step_waits (line, turn, queued_at, run) WHERE reserved_until IS NULL;
+CREATE INDEX step_waits_tenant ON step_waits (tenant, line, turn) WHERE reserved_until IS NULL;
+CREATE INDEX step_waits_reserved ON step_waits (line, reserved_until) WHERE reserved_until IS NOT NULL;
+
+CREATE TABLE step_slots (
+  run INTEGER NOT NULL,
+  epoch INTEGER NOT NULL,
+  number INTEGER NOT NULL,
+  position TEXT NOT NULL,
+  step TEXT NOT NULL,
+  line TEXT NOT NULL,
+  worker INTEGER NOT NULL,
+  awaited_run TEXT,
+  PRIMARY KEY (run, epoch, number)
+) STRICT;
+CREATE INDEX step_slots_line ON step_slots (line);
+CREATE INDEX step_slots_worker ON step_slots (worker);
 
 CREATE TABLE joined_keys (
   workflow TEXT NOT NULL,

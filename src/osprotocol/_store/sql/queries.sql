@@ -82,11 +82,12 @@ WHERE /* indexed */ (ended_at IS NULL) AND queue IS NOT NULL AND status <> 'awai
 -- name: due_runs
 SELECT key, event FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
 
--- The next timer, and the first expiry and deletion, which may be past.
+-- The next timer of a run, and the first expiry, deletion and timer of a step's limit, which may be past.
 -- name: next_due
 SELECT (SELECT due_at FROM runs WHERE due_at > ? ORDER BY due_at LIMIT 1),
        (SELECT expires_at FROM runs WHERE {may_expire} ORDER BY expires_at LIMIT 1),
-       (SELECT {delete_at} FROM runs WHERE {is_kept} ORDER BY ended_at + keep_us LIMIT 1);
+       (SELECT {delete_at} FROM runs WHERE {is_kept} ORDER BY ended_at + keep_us LIMIT 1),
+       {step_limit_due_at};
 
 -- name: outlived_runs
 SELECT key FROM runs WHERE {is_kept} AND ended_at + keep_us <= ? ORDER BY ended_at + keep_us LIMIT ?;
@@ -151,7 +152,8 @@ WHERE status = 'alive' ORDER BY key;
 
 -- name: orphans
 SELECT DISTINCT owner FROM runs
-WHERE owner IS NOT NULL AND owner NOT IN (SELECT key FROM workers WHERE status = 'alive');
+WHERE owner IS NOT NULL AND owner NOT IN (SELECT key FROM workers WHERE status = 'alive')
+UNION SELECT worker FROM step_slots WHERE worker NOT IN (SELECT key FROM workers WHERE status = 'alive');
 
 -- name: all_workers
 SELECT w.key, w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,

@@ -46,12 +46,12 @@ class Slots:
         self.free -= 1
         return True
 
-    async def wait(self, scheduler: Scheduler, branch: Branch) -> None:
-        """Wait for a slot and take it."""
+    async def wait(self, scheduler: Scheduler, branch: Branch, *, is_busy: bool = True) -> None:
+        """Wait for a slot and take it. Unless the wait `is_busy`, the run may be parked meanwhile."""
         self._waiting.setdefault(scheduler, deque()).append(wait := Wait())
         self.on_wait()
         try:
-            await scheduler.wait_on(branch, wait, is_busy=True)
+            await scheduler.wait_on(branch, wait, is_busy=is_busy)
             self._granted.remove(wait)
         finally:
             wait.cancel()

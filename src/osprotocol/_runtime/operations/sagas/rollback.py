@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -146,7 +147,7 @@ class Rollback(BranchGroup):
 
     async def _execute(self, undo: Undo, key: str) -> dict[str, Any] | None:
         self.limit.begin_undo()
-        call = UndoCall(self._attempt, self._branch, undo, key)
+        call = UndoCall(self._attempt, self._branch, undo, key, self.limit.stopped)
         failure: dict[str, Any] | None = await within(undo.variables, call.perform())
         self.limit.end_undo()
         return failure
@@ -248,6 +249,16 @@ class _TimeLimit:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Count no time while the current undo waits for the limit of its step, and give it the whole time then."""
+        self._is_in_undo = False
+        self.stop()
+        try:
+            yield
+        finally:
+            self.begin_undo()
 
     def lift(self) -> None:
         """Give the remaining undos all the time that they need."""

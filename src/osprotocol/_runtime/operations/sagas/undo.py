@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from typing import Any
 
 from osprotocol._lifecycle import commands as c
@@ -24,17 +26,28 @@ from osprotocol._values.json import decode, encode
 class UndoCall(StepCall):
     """An undo at the next position of a rollback. It keeps its `key` there, and reuses no other call's outcome."""
 
-    __slots__ = ("_failure",)
+    __slots__ = ("_failure", "_stop_time_limit")
 
-    def __init__(self, attempt: Attempt, branch: Branch, undo: Undo, key: str) -> None:
+    def __init__(
+        self,
+        attempt: Attempt,
+        branch: Branch,
+        undo: Undo,
+        key: str,
+        stop_time_limit: Callable[[], AbstractContextManager[None]],
+    ) -> None:
         super().__init__(attempt, branch, undo.definition, Arguments(*undo.arguments))
         self.key = key
+        self._stop_time_limit = stop_time_limit
         self._failure: dict[str, Any] | None = None
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         if type == "step.failed" and self.branch.task is asyncio.current_task():  # and not an abandoned thread's
             self._failure = decode(value)
         return super().entry(type, value, started_at)
+
+    def time_limit_stopped(self) -> AbstractContextManager[None]:
+        return self._stop_time_limit()
 
     def _take_key(self, recorded: Recorded | None) -> None:
         if recorded is not None:

@@ -1,0 +1,166 @@
+"""What a transaction does to the queues of steps. Each is opened once, and filled as the last step of the commit."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable
+
+from osprotocol._engine.runs import admission
+from osprotocol._engine.runs.step_queue import StepQueue, StoredWait
+from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._lifecycle.formats import STEP_LIMITS
+from osprotocol._lifecycle.holds import hold_on
+from osprotocol._lifecycle.policy import Quota
+from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.step_limits import StepSlot
+from osprotocol._store.transaction import Transaction
+from osprotocol.errors import FencedError
+
+_QUEUES_AT_ONCE = 100
+
+
+def _opened(transaction: Transaction) -> dict[str, StepQueue]:
+    if not isinstance(transaction.step_queues, dict):
+        transaction.step_queues = {}
+    return transaction.step_queues
+
+
+def _open(transaction: Transaction, line: str) -> StepQueue:
+    opened = _opened(transaction)
+    if line not in opened:
+        admission.lock(transaction, line)
+        opened[line] = StepQueue(transaction, line)
+    return opened[line]
+
+
+def _open_all(transaction: Transaction, lines: Iterable[str]) -> list[StepQueue]:
+    return [_open(transaction, line) for line in admission.lock_all(transaction, lines)]
+
+
+def _find_wait(transaction: Transaction, run: int, position: str) -> StoredWait | None:
+    return next(map(StoredWait._make, transaction.rows("find_step_wait", run, position)), None)
+
+
+# ------------------------------------------------------------------------ for one try
+
+
+def ask(transaction: Transaction, slot: StepSlot) -> bool:
+    """Give a try its slot, or let it wait. Return whether it may begin.
+
+    Raises:
+        FencedError: its attempt no longer owns the run.
+    """
+    run, call = transaction.state(slot.run), slot.call
+    if not run.is_owned(slot.epoch):
+        raise FencedError(run.id)
+    queue = _open(transaction, call.line)
+    transaction.expect("find_step_wait", run.key, call.position)
+    if transaction.rows("find_step_slot", slot.run, slot.epoch, slot.number):
+        return True  # this commit is repeated, because its acknowledgement was lost
+    wait = _find_wait(transaction, run.key, call.position)
+    if wait is not None and wait.line != call.line:
+        leave(transaction, run.key, run.epoch, call.position, has_lost_limit=True)  # a deploy has changed name or key
+        wait = None
+    return queue.ask(run, slot, wait)
+
+
+def release(transaction: Transaction, slot: StepSlot, pause_ms: int) -> None:
+    """Free a slot, and let no try of its limit begin for a while."""
+    queue = _open(transaction, slot.call.line)
+    queue.free_slot(slot.run, slot.epoch, slot.number)
+    if pause_ms:
+        queue.pause(slot.call, transaction.now + pause_ms * US_PER_MS)
+
+
+def _queue_of_wait(transaction: Transaction, run: int, epoch: int, position: str) -> StepQueue | None:
+    """Return the queue in which a step waits; None if there is none, or if its row is another attempt's by now."""
+    wait = _find_wait(transaction, run, position) if transaction.state(run).is_owned(epoch) else None
+    return None if wait is None else _open(transaction, wait.line)
+
+
+def leave(transaction: Transaction, run: int, epoch: int, position: str, *, has_lost_limit: bool) -> None:
+    """Take a step out of its queue. If a deploy has removed its limit, the next one may have lost it too."""
+    if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
+        queue.remove(run, position)
+        if has_lost_limit:
+            queue.probe()
+
+
+def step_aside(transaction: Transaction, run: int, epoch: int, position: str) -> None:
+    """Pass on the room that is kept for a step."""
+    if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
+        queue.end_reservation(run, position)
+
+
+# ----------------------------------------------------------------------- for a worker
+
+
+def free_slots_of(transaction: Transaction, worker: int, *, but: Container[tuple[int, int, int]] = ()) -> None:
+    """Free the slots of a worker, except those with some runs, epochs and numbers."""
+    rows = [row for row in transaction.rows("step_slots_of_worker", worker) if row[:3] not in but]
+    _open_all(transaction, (line for *_, line in rows))
+    for run, epoch, number, line in rows:
+        _open(transaction, line).free_slot(run, epoch, number)
+
+
+def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSlot]) -> None:
+    """Store that a worker holds some slots, whatever the store says of them."""
+    _open_all(transaction, (slot.call.line for slot in held))
+    for slot in held:
+        queue = _open(transaction, slot.call.line)
+        queue.free_slot(slot.run, slot.epoch, slot.number)
+        queue.add_slot(slot, worker)
+
+
+def probe_undeclared(transaction: Transaction, declared: Container[tuple[str, Quota]], after: str) -> str | None:
+    """Wake the first try in a batch of the queues with other names or numbers. Return the queue to continue after."""
+    rows = transaction.rows("step_limits_after", after, _QUEUES_AT_ONCE)
+    undeclared = (line for line, name, *quota in rows if (name, Quota(*quota)) not in declared)
+    for queue in _open_all(transaction, undeclared):
+        queue.probe()
+    return next((line for line, *_ in rows[_QUEUES_AT_ONCE - 1 :]), None)
+
+
+def open_due(transaction: Transaction, first_at: int) -> int | None:
+    """Make this commit fill a batch of the queues whose timers are due. Return when the first of the others is."""
+    if first_at > transaction.now:
+        return first_at
+    rows = transaction.rows("due_step_limits", _QUEUES_AT_ONCE + 1)
+    due = [line for line, due_at in rows[:_QUEUES_AT_ONCE] if due_at <= transaction.now]
+    _open_all(transaction, due)
+    return next((due_at for _, due_at in rows[len(due) :]), None)
+
+
+# ------------------------------------------------------------- at the end of a commit
+
+
+def fill_all(transaction: Transaction) -> None:
+    """Let the steps of ended and held runs make way, and then fill and store each queue that was opened."""
+    if transaction.may_affect_step_waits:
+        _make_way(transaction)
+    timers = []
+    for queue in _opened(transaction).values():
+        queue.fill()
+        timers.append(queue.store())
+    transaction.step_limit_due_at = min((at for at in timers if at is not None), default=None)
+
+
+def _make_way(transaction: Transaction) -> None:
+    changed = [(one.before, one.state) for one in transaction.altered if one.state.format >= STEP_LIMITS]
+    ended = {run.key for before, run in changed if before is not None and _has_ended_attempt(before, run)}
+    held = {run.key for before, run in changed if before is not None and hold_on(run) and not hold_on(before)}
+    keys = sorted(ended | held)
+    transaction.prefetch("step_waits_of_run", ((key,) for key in keys))
+    waits = [(key, position, line) for key in keys for position, line, *_ in transaction.rows("step_waits_of_run", key)]
+    _open_all(transaction, (line for *_, line in waits))
+    for key, position, line in waits:
+        if key in ended:
+            _open(transaction, line).remove(key, position)
+        else:
+            _open(transaction, line).end_reservation(key, position)
+
+
+def _has_ended_attempt(before: RunState, run: RunState) -> bool:
+    """Return whether the code that may have waited is gone: the run, its attempt or its chapter has ended."""
+    if before.is_final or before.attempt_at is None:
+        return False
+    return run.is_final or run.attempt_at is None or run.chapter != before.chapter

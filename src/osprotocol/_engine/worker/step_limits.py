@@ -1,0 +1,115 @@
+"""`StepLimits`: the slots that a worker's steps hold under their limits. A slot ends with its try or its worker."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from osprotocol._engine.runs import step_queues
+from osprotocol._foundation.clock import US_PER_S, Clock
+from osprotocol._lifecycle.policy import Quota
+from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
+from osprotocol._runtime.core.write_buffer import WriteBuffer
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol.errors import EngineClosedError, StoreError
+from osprotocol.workflow import _limited_steps
+
+_RETRY_S = 0.2
+_TRIM_EVERY_US = 60 * US_PER_S
+
+
+class StepLimits:
+    """Implements `Limits`.
+
+    Attributes:
+        is_held_by_slot: the slots that are not released. It is False while the answer is on its way.
+    """
+
+    def __init__(self, writer: Writer, clock: Clock) -> None:
+        self._writer, self._clock = writer, clock
+        self.is_held_by_slot: dict[StepSlot, bool] = {}
+        self._asks = 0
+        self._trim_at = 0
+
+    def ask(self, out: WriteBuffer, wanted: LimitedCall, on_answer: Callable[[bool], None]) -> StepSlot:
+        """Take a slot, or join the queue. The slot must be released unless the answer is False."""
+        self._asks += 1
+        slot = StepSlot(out.claim.key, out.claim.epoch, self._asks, wanted)
+
+        def answered(operation: Operation) -> None:
+            if operation.error is not None:
+                out.claim.lose(operation.error)  # it may be committed all the same
+                return
+            if not operation.result:
+                self.is_held_by_slot.pop(slot, None)
+            elif slot in self.is_held_by_slot:
+                self.is_held_by_slot[slot] = True
+            on_answer(operation.result)
+
+        out.transact(partial(step_queues.ask, slot=slot), answered)
+        self.is_held_by_slot[slot] = False
+        if wanted.quota.starts is not None:
+            self._trim_starts()
+        return slot
+
+    def _trim_starts(self) -> None:
+        """Now and then, delete the starts that no longer count against a rate."""
+        if self._clock.now() >= self._trim_at:
+            self._trim_at = self._clock.now() + _TRIM_EVERY_US
+            self._writer.put_quietly(lambda transaction: transaction.execute("forget_deleted_starts", transaction.now))
+
+    def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
+        """Free a slot, and let no try of its limit begin for a while."""
+        if self.is_held_by_slot.pop(slot, None) is not None:
+            self._commit(partial(step_queues.release, slot=slot, pause_ms=pause_ms))
+
+    def step_aside(self, out: WriteBuffer, position: str) -> None:
+        """Pass on the room that is kept for a woken step, which cannot use it now."""
+        out.transact(partial(step_queues.step_aside, run=out.claim.key, epoch=out.claim.epoch, position=position))
+
+    def leave(self, out: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
+        """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
+        run, epoch = out.claim.key, out.claim.epoch
+        out.transact(partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit))
+
+    def restate_slots(self, worker: int | None) -> None:
+        """Make the store agree with this process: after it has registered again, or a failover has lost commits."""
+        if worker is None or not self._asks:
+            return
+        kept = {slot[:3] for slot in self.is_held_by_slot}
+        held = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
+
+        def restate(transaction: Transaction) -> None:
+            step_queues.free_slots_of(transaction, worker, but=kept)
+            step_queues.restate_slots(transaction, worker, held)
+
+        self._commit(restate, again=partial(self.restate_slots, worker))  # other slots are held by then
+
+    def review(self, after: str = "") -> None:
+        """Let the queues whose limits this code does not declare find out whether a deploy has changed them."""
+        limits = filter(None, (options.limit for options in _limited_steps()))
+        declared = {(limit.name or "", Quota(limit.runs, limit.starts, limit.per_ms)) for limit in limits}
+        probe = partial(step_queues.probe_undeclared, declared=declared, after=after)
+        self._commit(probe, then=lambda line: None if line is None else self.review(line))
+
+    def _commit(
+        self,
+        change: Callable[[Transaction], Any],
+        *,
+        then: Callable[[Any], None] | None = None,
+        again: Callable[[], None] | None = None,
+    ) -> None:
+        """Commit a change as soon as the store works, or call `again` after a failure. `then` gets its result."""
+
+        def done(operation: Operation) -> None:
+            if isinstance(operation.error, StoreError):
+                asyncio.get_running_loop().call_later(_RETRY_S, again or partial(self._commit, change, then=then))
+            elif then is not None:
+                then(operation.result)
+
+        with suppress(EngineClosedError):  # the worker's slots have ended with it
+            self._writer.put(FunctionOperation(change, done))
