@@ -247,9 +247,9 @@ def _results_of_steps(name: str | None) -> list[Codec[Any]]:
     return [one.result for ref in _steps.valuerefs() if (one := ref()) is not None and one.options.name == name]
 
 
-def _limited_steps() -> list[StepOptions]:
-    """Return the options of this process's steps that have a limit."""
-    return [one.options for one in list(_steps.values()) if one.options.limit is not None]
+def _options_of_steps() -> list[StepOptions]:
+    """Return the options of this process's steps."""
+    return [one.options for one in list(_steps.values())]
 
 
 def _has_process_steps() -> bool:
@@ -297,7 +297,7 @@ def _named_step_limit(limit: Limit, step_name: str) -> Limit:
 def _check_name_of_run_limit(limit: Limit | None, workflow_name: str) -> None:
     if limit is None or limit.name is None:
         return
-    for options in _limited_steps():
+    for options in _options_of_steps():
         if options.limit is not None and options.limit.name == limit.name:
             raise _shared_name_error(limit.name, workflow_name, options.name)
 

@@ -41,6 +41,15 @@ class StepSlot(NamedTuple):
     call: LimitedCall
 
 
+class Declaration(NamedTuple):
+    """What code says about the limit of a step. A deploy may change it while tries wait."""
+
+    step: str
+    limit: str
+    has_key: bool
+    quota: Quota
+
+
 def line_of(limit: str, key: str | None) -> str:
     """Return the name of the queue of a limit and key. It has only a digest of the key, which may be a secret."""
     key_digest = None if key is None else digest(key.encode(errors="surrogatepass"))[:DIGEST_CHARACTERS]

@@ -84,6 +84,8 @@ _FILES = (
     "schedules",
     "limits",
     "full_limits",
+    "step_limits",
+    "step_limit_ends",
     "budgets",
     "resources",
     "callbacks",

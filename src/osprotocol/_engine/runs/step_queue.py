@@ -17,7 +17,14 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.step_limits import DIGEST_CHARACTERS, LimitedCall, StepSlot, reason_to_wait
+from osprotocol._lifecycle.step_limits import (
+    DIGEST_CHARACTERS,
+    Declaration,
+    LimitedCall,
+    StepSlot,
+    line_of,
+    reason_to_wait,
+)
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import digest
@@ -183,6 +190,11 @@ class StepQueue:
         """Keep no more room for a try. It may still come."""
         if self._until_by_woken.pop((run, position), None) is not None:
             self._transaction.execute("reserve_for_step", run, position, self._transaction.now)
+
+    def first_declaration(self) -> Declaration | None:
+        """Return the step of the next try, and the limit for which it waits; None if no try waits."""
+        has_key = self._line != line_of(self._name, None)
+        return next((Declaration(head.step, self._name, has_key, self._quota) for head in self._heads(1)), None)
 
     def probe(self) -> None:
         """Wake the next try even without room, because its code may have another limit by now, or none."""

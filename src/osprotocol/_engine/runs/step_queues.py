@@ -9,9 +9,8 @@ from osprotocol._engine.runs.step_queue import StepQueue, StoredWait
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.holds import hold_on
-from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.step_limits import StepSlot
+from osprotocol._lifecycle.step_limits import Declaration, StepSlot
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import FencedError
 
@@ -111,13 +110,14 @@ def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSl
         queue.add_slot(slot, worker)
 
 
-def probe_undeclared(transaction: Transaction, declared: Container[tuple[str, Quota]], after: str) -> str | None:
-    """Wake the first try in a batch of the queues with other names or numbers. Return the queue to continue after."""
-    rows = transaction.rows("step_limits_after", after, _QUEUES_AT_ONCE)
-    undeclared = (line for line, name, *quota in rows if (name, Quota(*quota)) not in declared)
-    for queue in _open_all(transaction, undeclared):
-        queue.probe()
-    return next((line for line, *_ in rows[_QUEUES_AT_ONCE - 1 :]), None)
+def probe_undeclared(transaction: Transaction, declared: Container[Declaration], after: str) -> str | None:
+    """Wake the first try of each queue in a batch, unless its step has that limit. Return where to continue."""
+    lines = [line for (line,) in transaction.rows("step_limits_after", after, _QUEUES_AT_ONCE)]
+    for queue in _open_all(transaction, lines):
+        first = queue.first_declaration()
+        if first is not None and first not in declared:
+            queue.probe()
+    return lines[-1] if len(lines) == _QUEUES_AT_ONCE else None
 
 
 def open_due(transaction: Transaction, first_at: int) -> int | None:

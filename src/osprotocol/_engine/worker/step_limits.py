@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from osprotocol._definition.options import StepOptions
 from osprotocol._engine.runs import step_queues
 from osprotocol._foundation.clock import US_PER_S, Clock
 from osprotocol._lifecycle.policy import Quota
-from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
+from osprotocol._lifecycle.step_limits import Declaration, LimitedCall, StepSlot
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.errors import EngineClosedError, StoreError
-from osprotocol.workflow import _limited_steps
+from osprotocol.workflow import _options_of_steps
 
 _RETRY_S = 0.2
 _TRIM_EVERY_US = 60 * US_PER_S
@@ -91,9 +93,7 @@ class StepLimits:
 
     def review(self, after: str = "") -> None:
         """Let the queues whose limits this code does not declare find out whether a deploy has changed them."""
-        limits = filter(None, (options.limit for options in _limited_steps()))
-        declared = {(limit.name or "", Quota(limit.runs, limit.starts, limit.per_ms)) for limit in limits}
-        probe = partial(step_queues.probe_undeclared, declared=declared, after=after)
+        probe = partial(step_queues.probe_undeclared, declared=_declarations(), after=after)
         self._commit(probe, then=lambda line: None if line is None else self.review(line))
 
     def _commit(
@@ -113,3 +113,19 @@ class StepLimits:
 
         with suppress(EngineClosedError):  # the worker's slots have ended with it
             self._writer.put(FunctionOperation(change, done))
+
+
+def _declarations() -> set[Declaration]:
+    """Return the limits of this process's steps, except where steps of the same name differ."""
+    found_by_step = defaultdict[str, set[Declaration | None]](set)
+    for options in _options_of_steps():
+        found_by_step[options.name].add(_declaration_of(options))
+    return {one for found in found_by_step.values() if len(found) == 1 for one in found if one is not None}
+
+
+def _declaration_of(options: StepOptions) -> Declaration | None:
+    limit = options.limit
+    if limit is None:
+        return None
+    has_key = limit.key is not None or limit.key_of is not None
+    return Declaration(options.name, str(limit.name), has_key, Quota(limit.runs, limit.starts, limit.per_ms))

@@ -15,7 +15,7 @@ DELETE FROM step_limits WHERE line = ?;
 SELECT line, due_at FROM step_limits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT ?;
 
 -- name: step_limits_after
-SELECT line, name, runs, starts, per_ms FROM step_limits WHERE line > ? ORDER BY line LIMIT ?;
+SELECT line FROM step_limits WHERE line > ? ORDER BY line LIMIT ?;
 
 -- name: find_step_wait
 SELECT line, since, reserved_until FROM step_waits WHERE run = ? AND position = ?;
