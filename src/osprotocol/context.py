@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
     from osprotocol._run import Run
+    from osprotocol.protocol.limit import Limit
     from osprotocol.protocol.request import Approval
 
 P = ParamSpec("P")
@@ -627,6 +628,9 @@ class CurrentStep(ABC):
     def _watches_direct_calls(self) -> bool:
         """Whether a direct call could lead to a warning."""
         return False
+
+    def _note_limited_call(self, name: str, limit: Limit) -> None:  # noqa: B027 - a user's stand-in needs none
+        """Note that the step's code calls a step or task as a plain function, so that its limit does not apply."""
 
     def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - a user's stand-in needs none
         """Note that the step's code calls a step, task or workflow as a plain function, without these options."""

@@ -315,6 +315,8 @@ def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., 
         caller = running.get()
         if isinstance(caller, OwnCode):
             raise caller.refuse(function)
+        if caller is not None and options.limit is not None:
+            caller._note_limited_call(options.name, options.limit)
         if caller is not None and caller._watches_direct_calls:
             caller._note_direct_call(getattr(function, "__name__", options.name), options_in_force(options))
 
@@ -624,7 +626,11 @@ class Workflow(Generic[P, R]):
 
     def _note_direct_call(self) -> None:
         caller = running.get()
-        if caller is None or isinstance(caller, OwnCode) or not caller._watches_direct_calls:
+        if caller is None or isinstance(caller, OwnCode):
+            return
+        if self._step is not None and self._step.options.limit is not None:
+            caller._note_limited_call(self.name, self._step.options.limit)
+        if not caller._watches_direct_calls:
             return
         lost = options_in_force(self.options, self.run_options, self._step and self._step.options, queue=self.queue)
         caller._note_direct_call(getattr(self.function, "__name__", self.name), lost)

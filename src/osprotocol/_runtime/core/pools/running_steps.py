@@ -38,6 +38,7 @@ from osprotocol.context import CurrentStep
 from osprotocol.errors import OSProtocolError, StepTimedOutError
 from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.protocol.events import STEPS_RUNNING
+from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import StepDefinition
 
 _CHECK_INTERVAL_S = 0.5
@@ -109,6 +110,8 @@ class RunningStep(CurrentStep):
 
     _cancelled: _StopSignal | None = None
     _has_warned_of_direct_call = False
+    on_limited_call: Callable[[str, Limit], None] | None = None
+    """Set by an agent's adapter. It is called before the code calls a limited step as a plain function."""
 
     def __init__(
         self,
@@ -222,6 +225,10 @@ class RunningStep(CurrentStep):
     def _watches_direct_calls(self) -> bool:
         is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
         return is_wrapper and not self._has_warned_of_direct_call
+
+    def _note_limited_call(self, name: str, limit: Limit) -> None:
+        if self.on_limited_call is not None:
+            self.on_limited_call(name, limit)
 
     def _note_direct_call(self, name: str, lost: list[str]) -> None:
         if lost:
