@@ -53,6 +53,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol.codec import StepCodec
 from osprotocol.context import CurrentStep, current_context
 from osprotocol.errors import UsageError
+from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import step
 
 T = TypeVar("T")
@@ -538,6 +539,8 @@ class AgentStep(Protocol):
 
     name: str
     position: str
+    on_limited_call: Callable[[str, Limit], None] | None
+    """Called with the name and limit of a step that its code is about to call as a plain function."""
 
     @property
     def idempotency_key(self) -> str:

@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
 from datetime import timedelta
-from functools import wraps
-from typing import Any, TypedDict
+from functools import partial, wraps
+from typing import Any, TypedDict, cast
 
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.formats import STABLE_REPLAY
@@ -26,12 +26,15 @@ from osprotocol._runtime.adapters import (
     is_stopped_turn_name,
     workflow_run,
 )
+from osprotocol.agents._limit_keys import UserCall
+from osprotocol.agents._limits import LimitGuard, limit_of_step
 from osprotocol.codec import StepCodec
 from osprotocol.context import Context, CurrentStep
 from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.retry import Retry, RetryDict
 from osprotocol.protocol.timeout import Timeout, TimeoutDict
-from osprotocol.workflow import OwnCode, running
+from osprotocol.workflow import OwnCode, StepDefinition, running
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 _DIGEST = 8
@@ -47,16 +50,31 @@ class StepSettings(TypedDict, total=False):
         retry: a `Retry`, or the number of retries.
         timeout: of each attempt: a `Timeout`, a timedelta or seconds.
         at_most_once: after a crash, a person decides whether the call runs again.
+        limit: a `Limit` on the tries of all runs. For a tool, its name defaults to the tool's, and its `key` gets the
+            tool's arguments. For a model, `key` gets none.
     """
 
     retry: Retry | RetryDict | int
     timeout: Timeout | TimeoutDict | timedelta | float
     at_most_once: bool
+    limit: Limit
 
 
-def settings_of(tools: Mapping[str, StepSettings], name: str) -> StepSettings:
-    """The options for the steps of a tool, from a mapping in which ``*`` is for all others."""
-    return tools.get(name, tools.get("*", StepSettings()))
+def settings_of(tools: Mapping[str, StepSettings], name: str, function: object = None) -> StepSettings:
+    """Return the options for the steps of a tool. They override those of its function, and ``*`` is for all others."""
+    return declared_settings(function) | tools.get(name, tools.get("*", StepSettings()))
+
+
+def declared_settings(function: object) -> StepSettings:
+    """Return the options of a tool's or node's function, if that is a `@step` with a limit.
+
+    Any other `@step` is a plain function to an agent, as in earlier releases, whose programs must not begin to retry.
+    """
+    definition = getattr(function, "__osp_step__", None) or getattr(function, "_step", None)  # the latter of a task
+    if not isinstance(definition, StepDefinition) or definition.options.limit is None:
+        return StepSettings()
+    options = {name: getattr(definition.options, name) for name in StepSettings.__annotations__}
+    return cast(StepSettings, {name: value for name, value in options.items() if value})
 
 
 def workflow_context() -> Context | None:
@@ -292,6 +310,7 @@ async def as_step(
     raises: tuple[type[Exception], ...] = (),
     shared: Mapping[str, Any] | None = None,
     content: Any = None,
+    user_call: UserCall | None = None,
 ) -> Any:
     """Make a call as a step of the workflow whose code asks for it, in code that `ctx.host` runs.
 
@@ -306,10 +325,17 @@ async def as_step(
         shared: live objects by name. What the step changes in their data is changed on replay too.
         content: what the call is about, such as its prompt. It tells apart calls with the same `name` and `call` that
             are made side by side, and need not be the same on replay.
+        user_call: the call of a tool or node that it makes, for its limit.
 
     Raises:
         WrongTaskError: the agent does not run in ``ctx.host``.
     """
+    options: dict[str, Any] = dict(settings or {})
+    given_limit = options.get("limit")
+    if given_limit is not None:
+        user_call = user_call or UserCall(name)
+        options["limit"] = limit_of_step(given_limit, step_name(user_call.name), user_call)
+    guarded = partial(LimitGuard(given_limit, getattr(options.get("limit"), "name", None)).run, body)
     return await call_as_step(
-        step_name(name), call, body, codec=codec, shared=shared, content=content, raises=raises, **(settings or {})
+        step_name(name), call, guarded, codec=codec, shared=shared, content=content, raises=raises, **options
     )

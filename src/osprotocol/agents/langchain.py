@@ -47,10 +47,12 @@ from osprotocol.agents._langchain.model import content_of, durable_model, refuse
 from osprotocol.agents._langchain.tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain.warnings import effectless_tools
 from osprotocol.agents._langgraph.durable_agents import AGENT_KEY, AgentChannel, DurableAgent
+from osprotocol.agents._langgraph.functions import function_of
 from osprotocol.agents._langgraph.handover import hand_over, handover, without_durable
 from osprotocol.agents._langgraph.stopping import note_result
 from osprotocol.agents._langgraph.timeouts import timed_call
 from osprotocol.agents._langgraph.tools import node_tools
+from osprotocol.agents._limits import refuse_limit, require_held_limit
 from osprotocol.agents._streaming import Stream
 from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
@@ -104,7 +106,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
 
     Args:
         policy: rules for the tools, by name; see `consent`. Default: all tools are allowed.
-        model: `retry`, `timeout` and `at_most_once` for the model's steps, as a dict.
+        model: `retry`, `timeout`, `at_most_once` and `limit` for the model's steps, as a dict.
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
         agents: names of tools that run an agent with `Durable`. That agent's calls become separate steps.
             Default: ``task``, the tool of Deep Agents.
@@ -146,6 +148,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], ModelResponse[Any]]
     ) -> ModelResponse[Any]:
         refuse_sync("agent.invoke")
+        require_held_limit("model", self._model_settings.get("limit"))
         return handler(request)
 
     async def awrap_model_call(
@@ -168,7 +171,13 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         rule = Allow() if self._policy is None else rule_for(self._policy, name, arguments)
         if isinstance(rule, Ask):
             raise _nobody_to_ask(name)
-        return refusal(request, rule.reason) if isinstance(rule, Deny) else handler(request)
+        if isinstance(rule, Deny):
+            return refusal(request, rule.reason)
+        self._require_held_limit(name)
+        return handler(request)
+
+    def _require_held_limit(self, tool: str) -> None:
+        require_held_limit(f"tool {tool!r}", settings_of(self._tool_settings, tool).get("limit"))
 
     async def awrap_tool_call(self, request: ToolCallRequest, handler: Handler) -> Result:
         if (turn := current_turn.get()) is not None:
@@ -194,6 +203,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         if not isinstance(permit, _Permit):
             return permit
         if context is None:
+            self._require_held_limit(tried.tool)
             return await handler(permit.request)
         if guards is not None and guards.stops(lambda: tried.history(permit.request.tool_call["args"]).execution):
             return refusal(permit.request, record.fields["blocked"])
@@ -234,6 +244,7 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def _run_agent(self, context: Context, tried: _Try, permit: _Permit) -> Result:
         """Run a tool whose agent makes steps of its own."""
         call = tried.request.tool_call
+        refuse_limit(tried.tool, self._tool_settings.get(tried.tool, {}).get("limit"), "it runs an agent")
         with about(tried.content):
             agent = _guarded(self._agents, tried.handler, permit.request)
             result = await context.host(agent, key=f"{tried.tool} {call['id']}")
@@ -243,7 +254,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         call = tried.request.tool_call
         count_try = tried.record.next_try if tried.guards is None else tried.guards.next_key
         enter = count_try(tried.tool, permit.request.tool_call["args"])
-        step = ToolStep(permit.request, tried.handler, settings_of(self._tool_settings, tried.tool))
+        settings = settings_of(self._tool_settings, tried.tool, function_of(permit.request.tool))
+        step = ToolStep(permit.request, tried.handler, settings)
         result = await step.run(tried.content, enter)
         turn = current_turn.get()
         if turn is not None and tried.record.key is None:  # a step of release 0.3.0, which sent its own result

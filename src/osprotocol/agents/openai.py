@@ -69,7 +69,7 @@ async def run_agent(
         input: as for `Runner.run`.
         policy: rules for the tools, as for `consent`. Without it, one person must approve each call of a tool with
             ``needs_approval``, and other tools are allowed. Only a rule that names such a tool lifts its approval.
-        model: `retry`, `timeout` and `at_most_once` for the models' steps, as a dict.
+        model: `retry`, `timeout`, `at_most_once` and `limit` for the models' steps, as a dict.
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
         stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
         **options: as for `Runner.run`.

@@ -55,6 +55,8 @@ from osprotocol.agents._hosted import (
     warn,
     workflow_context,
 )
+from osprotocol.agents._limit_keys import UserCall
+from osprotocol.agents._limits import refuse_limit, require_held_limit
 from osprotocol.agents._pydantic_ai.approvals import Approvals, add_notices
 from osprotocol.agents._pydantic_ai.model import AskedInStep, results_in, said_in
 from osprotocol.agents._pydantic_ai.outermost import Outermost
@@ -79,7 +81,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     Args:
         policy: rules for the tools and output functions, as for `consent`. Without it, they are allowed. A tool that
             requires approval by itself needs one person's approval, unless a rule names the tool.
-        model: `retry`, `timeout` and `at_most_once` for the model's steps, as a dict.
+        model: `retry`, `timeout`, `at_most_once` and `limit` for the model's steps, as a dict.
         tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
         stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
         models: as in `pydantic_ai.durable_exec.BaseDurabilityCapability`.
@@ -131,6 +133,9 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
 
     async def wrap_run(self, ctx: RunContext[AgentDepsT], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
         label = ctx.run_id or ""
+        model, tools = self._settings
+        for settings in (model, *tools.values()):
+            require_held_limit(f"agent {self.name!r}", settings.get("limit"))
         if workflow_context() is not None:
             label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
         run = AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())
@@ -229,6 +234,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             run = partial(super().wrap_tool_execute, ctx, call=call, tool_def=tool_def, args=args, handler=handler)
             if tool_def.durable is not False or not self.in_durable_context:
                 return await run()
+            limit = self._settings[1].get(call.tool_name, {}).get("limit")
+            refuse_limit(call.tool_name, limit, "it has durable=False")
 
             async def hosted() -> Any:  # its steps, such as another agent's, must not be taken for another call's
                 return await current_context().host(run(), key=f"{run_of(ctx).label} {call.tool_call_id}")
@@ -287,7 +294,13 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         tool = None if output_context.tool_def is None else output_context.tool_def.name
         tools = self._settings[1]
         settings = next((tools[one] for one in (tool, output_context.function_name) if one and one in tools), None)
-        return await self.get_durable_operation_backend().call_function(ctx, name, lambda: handler(allowed), settings)
+        steps, user_call = self.get_durable_operation_backend(), UserCall(name, kwargs=_arguments_in(allowed))
+        return await steps.call_function(ctx, name, lambda: handler(allowed), settings, user_call)
+
+
+def _arguments_in(output: Any) -> Mapping[str, Any]:
+    """Return the arguments of an output function. Pydantic AI passes a single one without its name."""
+    return output if isinstance(output, dict) else {"output": output}
 
 
 def _filters_stream(capability: AbstractCapability[Any]) -> bool:

@@ -16,6 +16,7 @@ from osprotocol.agents._claude.calls import Calls
 from osprotocol.agents._claude.transcript import Call
 from osprotocol.agents._hosted import setting
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._limits import current_guard
 from osprotocol.errors import WorkflowDefinitionError
 
 _CALL_ID = "claudecode/toolUseId"
@@ -77,7 +78,16 @@ class Servers:
                 self._calls.abort(error)  # or the server would make it a text for the model
                 raise
         with setting(call_key, None if call is None else call.record.key):
-            return await run()
+            result = await run()
+        self._abort_if_limit_bypassed()
+        return result
+
+    def _abort_if_limit_bypassed(self) -> None:
+        """Fail the session if a tool has called a limited step. The server has made a text for the model of that."""
+        guard = current_guard()
+        if guard is not None and guard.error is not None:
+            self._calls.abort(guard.error)
+            raise guard.error
 
 
 def _tool_name(server: str, tool: str) -> str:

@@ -33,6 +33,7 @@ from osprotocol.agents._langgraph.sending import GraphTranscript, Sender, node_s
 from osprotocol.agents._langgraph.stream_usage import AskingForUsage, asks_for_usage, needs_asking
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import WithEffects
+from osprotocol.agents._limits import require_held_limit
 from osprotocol.agents._streaming import Stream
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
@@ -53,7 +54,7 @@ def durable_model(model: Model, *, stream: Stream = False, **settings: Unpack[St
         model: a chat model, for example from ``init_chat_model(name)``, also with tools, retries or fallbacks. If it is
             already durable, it keeps the options that you omit here.
         stream: True sends the model's text as parts. ``"events"`` also sends tool calls and their results.
-        **settings: `retry`, `timeout` and `at_most_once` of the steps, as in `@step`.
+        **settings: `retry`, `timeout`, `at_most_once` and `limit` of the steps, as in `@step`.
 
     Survives a crash: each model response.
 
@@ -247,6 +248,7 @@ def _observed(model: Any) -> Iterator[None]:
     if step is None:
         yield
         return
+    require_held_limit("model", model.__dict__[_OPTIONS][1].get("limit"))
     stream, outer = model.__dict__[_OPTIONS][0], sender.get()
     own = (_node_sender(model) or Sender(GraphTranscript(stream))) if stream else None
     sending = outer if outer is not None and outer.is_step else own

@@ -16,6 +16,7 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.messages import ToolMessage
 from langchain_core.tools import ToolException
 from langchain_core.tracers.context import register_configure_hook
+from langchain_core.utils.pydantic import model_json_schema
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.runtime import Runtime
@@ -30,6 +31,7 @@ from osprotocol.agents._langchain.graphs import FROM_GRAPH
 from osprotocol.agents._langchain.model import step_name_of
 from osprotocol.agents._langgraph.answers import current_answers
 from osprotocol.agents._langgraph.config import SEND, options_of, own_options, own_writes
+from osprotocol.agents._langgraph.functions import function_of
 from osprotocol.agents._langgraph.handover import handover
 from osprotocol.agents._langgraph.keys import Calls, Visit
 from osprotocol.agents._langgraph.nested_nodes import stopping_nested_nodes
@@ -41,6 +43,8 @@ from osprotocol.agents._langgraph.store import StepStore, noting_writes
 from osprotocol.agents._langgraph.threads import Thread
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._limit_keys import UserCall
+from osprotocol.agents._limits import asks_to_pause
 from osprotocol.agents._mcp_sessions import call_on, note_finished_call
 from osprotocol.context import Context, current_context, current_step
 from osprotocol.errors import WorkflowDefinitionError
@@ -97,6 +101,7 @@ class ToolStep(WithEffects):
                     raises=(Exception,),
                     shared=_live_objects(runtime),
                     content=content,
+                    user_call=self._user_call() if "limit" in self._settings else None,
                 )
         except _HandledError as handled:
             found = handled.outcome
@@ -123,6 +128,13 @@ class ToolStep(WithEffects):
         result: Result = found["result"]
         return result
 
+    def _user_call(self) -> UserCall:
+        tool, call, runtime = self._request.tool, self._request.tool_call, self._request.runtime
+        model: Any = None if tool is None else tool.tool_call_schema
+        schema = model if model is None or isinstance(model, dict) else model_json_schema(model)
+        injected = {"runtime": runtime, "config": runtime.config, "state": runtime.state}
+        return UserCall(call["name"], function_of(tool), (), call["args"], schema, injected)
+
     def dump_error(self, error: Exception) -> Any:
         if self._handled is not None and self._handled[0] is error:
             return self.dump(self._handled[1])
@@ -135,7 +147,8 @@ class ToolStep(WithEffects):
         self._is_replayed, self._handled = False, None
         if (answers := current_answers.get()) is not None:
             visit.guard.unused = answers.unused
-        errors = _Errors() if self._settings.get("retry") else None
+        has_retries = bool(self._settings.get("retry"))
+        errors = _Errors() if has_retries or self._settings.get("limit") else None
         try:
             with (
                 stopping_nested_nodes(),
@@ -157,7 +170,7 @@ class ToolStep(WithEffects):
             self._interrupt, (asked,) = stop, stop.args[0]
             return {"interrupt": asked.value, "schema": asked.response_schema, **visit.dump()}
         outcome = {"result": _with_id(result), **visit.guard.dump(is_interrupted=False)}
-        if errors is not None and errors.last is not None:
+        if errors is not None and errors.last is not None and (has_retries or asks_to_pause(errors.last)):
             self._handled = errors.last, outcome
             raise errors.last
         return outcome

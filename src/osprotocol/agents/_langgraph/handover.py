@@ -3,6 +3,8 @@
 Its nodes are steps like any other, but a step cannot wait for people. So the step of a tool call that needs them ends
 before the tool runs, and the call is handed over to `Durable`, which treats it as it does in `ctx.host`. The handover
 is the step's outcome, so a replay takes the same path whatever the policy is by then.
+
+A call with a limit is handed over too, so that each of its tries is a step, whatever middleware repeats it.
 """
 
 from __future__ import annotations
@@ -30,6 +32,7 @@ from osprotocol.agents._hosted import key_prefix, record_of, setting, settings_o
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import observing
 from osprotocol.agents._langgraph.durable_agents import DurableAgent, agent_of, may_ask_people
+from osprotocol.agents._langgraph.functions import function_of
 from osprotocol.agents._langgraph.keys import caller
 from osprotocol.agents._langgraph.sending import Sender
 from osprotocol.agents._langgraph.steps import GraphRun, above, place_of
@@ -126,8 +129,10 @@ class AgentTools:
             return await self.as_step(self._call_tools, given, config)
         task = self._task_of(call["name"], config)
         if task.handover is None:
-            settings = settings_of(self.agent.tools, task.tool)
-            update = await self.as_step(partial(self._try_in_step, task), given, config, settings)
+            settings = settings_of(self.agent.tools, task.tool, function_of(self.node.tools_by_name.get(task.tool)))
+            has_limit = settings.pop("limit", None) is not None
+            try_in_step = partial(self._try_in_step, task, has_limit=has_limit)
+            update = await self.as_step(try_in_step, given, config, settings)
             if not (isinstance(update, dict) and _HANDOVER in update):
                 return _as_result(update, call) if settings.get("at_most_once") else update
             task.handover = self._handover(task, **update[_HANDOVER])
@@ -141,9 +146,9 @@ class AgentTools:
     async def _call_tools(self, given: Any, config: RunnableConfig) -> Any:
         return await node_tools.get().invoke(self.node, given, config)
 
-    async def _try_in_step(self, task: _Task, given: Any, config: RunnableConfig) -> Any:
+    async def _try_in_step(self, task: _Task, given: Any, config: RunnableConfig, *, has_limit: bool) -> Any:
         visit = node_tools.get().calls.visit
-        if not self.agent.always_asks(task.tool):
+        if not (has_limit or self.agent.always_asks(task.tool)):
             notice = partial(self._begin_subagent, task, visit.record("subagent"))
             with suppress(_NeedsPeople), setting(_task_in_step, task), self._observing(task.tool, notice):
                 return await self._call_tools(given, config)

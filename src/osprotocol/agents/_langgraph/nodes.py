@@ -25,6 +25,7 @@ from osprotocol.agents._internals import require_internal
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, intercepting, options_of, using
 from osprotocol.agents._langgraph.durable_agents import agent_of, tool_node_of
+from osprotocol.agents._langgraph.functions import function_of
 from osprotocol.agents._langgraph.handover import AgentTools
 from osprotocol.agents._langgraph.retries import without_delays
 from osprotocol.agents._langgraph.savers import is_on
@@ -34,6 +35,7 @@ from osprotocol.agents._langgraph.steps import GraphRun, Invoke, NodeStep, above
 from osprotocol.agents._langgraph.store import StepStore
 from osprotocol.agents._langgraph.tools import node_tools
 from osprotocol.agents._langgraph.values import GraphValues
+from osprotocol.agents._limit_keys import UserCall
 from osprotocol.errors import WorkflowDefinitionError
 
 Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"
@@ -123,7 +125,7 @@ class Rewriter:
                 ).invoke
         elif agent is not None and name == "model":
             step = partial(step, settings=agent.model)
-        return partial(step, _with_records(node).ainvoke)
+        return partial(step, _with_records(node).ainvoke, function=function_of(node))
 
     def _with_subagents(self, prefix: str, tool: str) -> AbstractContextManager[None]:
         loop, inner = asyncio.get_running_loop(), f"{prefix}{tool}."
@@ -149,7 +151,7 @@ class Rewriter:
         number = next(numbers)  # not the name of its function, which a deploy may change
         name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.names.add(name)
-        in_step = _Async(partial(self._step, name, keys, None, path.ainvoke))
+        in_step = _Async(partial(self._step, name, keys, None, path.ainvoke, function=function_of(path)))
         made = copy.copy(writer)
         made.afunc = getattr(branch._replace(path=in_step), route.__name__)
         return made
@@ -164,8 +166,10 @@ class Rewriter:
         config: RunnableConfig,
         settings: StepSettings | None = None,
         tools: ToolNode | None = None,
+        function: Callable[..., Any] | None = None,
     ) -> Any:
-        return await NodeStep(self._run, name, invoke, state, config, keys).result(policies, settings or {}, tools)
+        step = NodeStep(self._run, name, invoke, state, config, keys)
+        return await step.result(policies, settings or {}, tools, UserCall(name, function, (state,)))
 
     async def _entrypoint(self, bound: Runnable[Any, Any], prefix: str, given: Any, config: RunnableConfig) -> Any:
         """Its own code is replayed, as LangGraph does it after an interrupt."""
@@ -179,7 +183,8 @@ class Rewriter:
             async def task(*args: Any, **kwargs: Any) -> Any:
                 named = {**{str(at): one for at, one in enumerate(args)}, **kwargs}
                 invoke: Invoke = lambda *_: as_async(function)(*args, **kwargs)  # noqa: E731
-                return await self._step(name, frozenset(), policies, invoke, named, get_config())
+                step = NodeStep(self._run, name, invoke, named, get_config(), frozenset())
+                return await step.result(policies, {}, None, UserCall(name, function, args, kwargs))
 
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 

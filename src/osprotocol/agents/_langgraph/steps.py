@@ -24,7 +24,7 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 from osprotocol._definition.options import timeout_of
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn
+from osprotocol.agents._hosted import StepSettings, agent_step, as_step, declared_settings, record_of, setting, warn
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
@@ -45,6 +45,7 @@ from osprotocol.agents._langgraph.timeouts import timing_calls
 from osprotocol.agents._langgraph.tools import NodeTools, node_tools, state_for_tools
 from osprotocol.agents._langgraph.usage import metering
 from osprotocol.agents._langgraph.values import GraphValues, WithEffects
+from osprotocol.agents._limit_keys import UserCall
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.approval import ApprovalConfig
@@ -162,7 +163,11 @@ class NodeStep:
         self._is_replayed = True
 
     async def result(
-        self, policies: Sequence[RetryPolicy] | None, settings: StepSettings, tools: ToolNode | None
+        self,
+        policies: Sequence[RetryPolicy] | None,
+        settings: StepSettings,
+        tools: ToolNode | None,
+        user_call: UserCall,
     ) -> Any:
         """What the user's code returns, or raises.
 
@@ -170,9 +175,12 @@ class NodeStep:
             policies: None for an edge, which is tried again with its node.
             settings: of the step. Their timeout is for each call that `Durable` makes in it.
             tools: the node, if it is a `ToolNode`.
+            user_call: the call of the user's function, which may be a step with a limit.
         """
         settings = StepSettings(**settings)
         timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
+        settings = declared_settings(user_call.function) | settings
+        user_call = user_call._replace(injected={"config": self._config, "runtime": self._runtime})
         await self._wait_for_try(policies)
         parts = parts_of_state(self._state) if policies is not None else {}
         own = own_options(self._config)
@@ -193,6 +201,7 @@ class NodeStep:
                 settings=never_repeated(settings) if self._name in self._run.at_most_once else settings,
                 raises=(Exception,),
                 shared=shared,
+                user_call=user_call,
             )
         except Exception as error:
             self._run.errors[self._place] = error

@@ -56,6 +56,8 @@ from osprotocol.agents._hosted import (
     warn,
 )
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._limit_keys import UserCall
+from osprotocol.agents._limits import asks_to_pause, refuse_limit
 from osprotocol.agents._mcp_sessions import call_on, note_finished_call
 from osprotocol.agents._openai.guardrails import as_filtered, earlier_rejection, objection_to
 from osprotocol.agents._openai.models import dump_usage, load_usage
@@ -131,18 +133,21 @@ class _ToolStep(StepCodec[_Outcome]):
         report: the last error of the tool that the model is to be told of, and in which words.
     """
 
-    def __init__(self, scope: Scope, call: ToolCall, context: RunContextWrapper[Any]) -> None:
+    def __init__(
+        self, scope: Scope, call: ToolCall, context: RunContextWrapper[Any], function: Callable[..., Any] | None = None
+    ) -> None:
         self.name = scope.step_name(call.tool, call.id)
-        self.settings = settings_of(scope.options.tools, call.tool)
+        self.settings = settings_of(scope.options.tools, call.tool, function)
         self.report: tuple[Exception, Any] | None = None
         self._call, self._record, self._context = call.id, scope.record_of(call), context
         self._transcript = scope.transcript
+        self._user_call = UserCall(call.tool, function, schema=call.schema, injected={"ctx": context})
 
     def records(self) -> list[PastOperation]:
         return step_records(self.name, self._call)
 
-    async def run(self, body: Callable[[], Any], *, is_filtered: bool = False) -> Any:
-        context = self._context
+    async def run(self, body: Callable[[], Any], arguments: dict[str, Any], *, is_filtered: bool = False) -> Any:
+        context, user_call = self._context, self._user_call._replace(kwargs=arguments)
 
         async def measured() -> _Outcome:
             self._record.keep_key(current_step().idempotency_key)
@@ -159,7 +164,14 @@ class _ToolStep(StepCodec[_Outcome]):
         shared = {"context": context.context}
         try:
             output, added = await as_step(
-                self.name, self._call, measured, codec=self, settings=self.settings, raises=(Exception,), shared=shared
+                self.name,
+                self._call,
+                measured,
+                codec=self,
+                settings=self.settings,
+                raises=(Exception,),
+                shared=shared,
+                user_call=user_call,
             )
         except _Reported as reported:
             return reported.args[0]
@@ -253,7 +265,7 @@ class _FunctionInSteps(Proxy):
         agent, record = _agent_of(tool), self._scope.record_of(call)
         if (rejection := earlier_rejection(record)) is not None:
             return await _past_the_schema(tool, context, rejection, is_denied=True)
-        step = _ToolStep(self._scope, call, context)
+        step = _ToolStep(self._scope, call, context, getattr(tool, "__wrapped__", None))
         execution = step.records if agent is None else partial(host_records, call.id)
         decision = await self._scope.permit(call, execution)
         if decision.allowed and (objection := objection_to(self._scope, call, execution)) is not None:
@@ -267,7 +279,9 @@ class _FunctionInSteps(Proxy):
         else:
             is_filtered = bool(tool.tool_output_guardrails)
             output = await step.run(
-                lambda: self._invoke(step, _with_arguments(context, text), text), is_filtered=is_filtered
+                lambda: self._invoke(step, _with_arguments(context, text), text),
+                decision.arguments,
+                is_filtered=is_filtered,
             )
             note_finished_call(server_of(tool))
         shown = as_filtered(record, tool, output)
@@ -276,15 +290,14 @@ class _FunctionInSteps(Proxy):
         return await _past_the_schema(tool, context, shown, is_denied=not decision.allowed or shown is not output)
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
-        tool = self._owner
-        if step.settings.get("retry"):
-            tool = _raising(tool, step)
+        tool = _raising(self._owner, step)
         invoke = partial(invoke_function_tool, function_tool=tool, context=context, arguments=text)
         return await call_on(server_of(self._owner), invoke)
 
     async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Outcome) -> Any:
         """An agent as a tool is no step, but makes its own."""
         outer, key = self._scope, (self._owner.name, context.tool_call_id)
+        refuse_limit(key[0], outer.options.tools.get(key[0], {}).get("limit"), "it runs an agent")
         inner = outer.interrupted.pop(key, None) or Scope(outer.options, agent)
         inner.expect_runner()
 
@@ -313,12 +326,14 @@ def _with_arguments(context: ToolContext[Any], text: str) -> ToolContext[Any]:
 
 
 def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
-    """A copy of a tool that raises its errors, so that its step retries, and notes what the model would be told."""
+    """Copy a tool so that it raises the errors which its step acts on, and notes what the model would be told."""
 
     async def note(context: RunContextWrapper[Any], error: Exception) -> Any:
         text = await maybe_invoke_function_tool_failure_error_function(function_tool=tool, context=context, error=error)
         if isinstance(error, ModelBehaviorError):
             return text  # only the model can correct its arguments
+        if not (step.settings.get("retry") or asks_to_pause(error)):
+            return text
         step.report = None if text is None else (error, text)
         return None
 
@@ -355,8 +370,15 @@ class _HandoffInSteps(Proxy):
 
         name = self._owner.tool_name
         settings, shared = settings_of(self._scope.options.tools, name), {"context": context.context}
+        user_call = UserCall(name, kwargs=ToolCall.of_text(name, "", text).arguments)
         await as_step(
-            f"{self._scope.agent}.{name}", text, hand_off, settings=settings, raises=(Exception,), shared=shared
+            f"{self._scope.agent}.{name}",
+            text,
+            hand_off,
+            settings=settings,
+            raises=(Exception,),
+            shared=shared,
+            user_call=user_call,
         )
         return given["agent"]
 
@@ -375,7 +397,7 @@ class _LocalInSteps(Proxy):
         call = ToolCall(self._owner.name, id, arguments)
         step = _ToolStep(self._scope, call, context)
         decision = await self._scope.permit(call, step.records)
-        return await step.run(body) if decision.allowed else denied(decision.notice)
+        return await step.run(body, arguments) if decision.allowed else denied(decision.notice)
 
 
 class _CustomInSteps(_LocalInSteps):

@@ -44,6 +44,7 @@ from osprotocol.agents._guards import Guards, warn_of_objection
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
+    declared_settings,
     name_without_suffix,
     record_of,
     settings_of,
@@ -51,6 +52,8 @@ from osprotocol.agents._hosted import (
     warn,
 )
 from osprotocol.agents._internals import require_internal
+from osprotocol.agents._limit_keys import UserCall
+from osprotocol.agents._limits import refuse_limit
 from osprotocol.agents._mcp_sessions import call_on, note_finished_call
 from osprotocol.agents._pydantic_ai.context import ContextChanges
 from osprotocol.agents._pydantic_ai.run import AgentRun, current_run, run_of
@@ -127,9 +130,13 @@ class Steps(CallableOperationBackend[StepSettings]):
         # Pydantic AI itself stores the usage of a capability's operation.
         if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
             return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
-        server = server_of(_part_of(cache_key, ToolsetTool, ToolDefinition), operation_id.toolset_id)
+        tool = _part_of(cache_key, ToolsetTool, ToolDefinition)
+        server = server_of(tool, operation_id.toolset_id)
         body = partial(call_on, server, body)
-        stored = await _tool_step(ctx, name, call, body, config, ContextChanges(ctx), _part_of(cache_key, dict))
+        arguments = _part_of(cache_key, dict)
+        user_call = _user_call(ctx, tool, arguments)
+        settings = declared_settings(user_call.function) | config
+        stored = await _tool_step(ctx, name, call, body, settings, ContextChanges(ctx), arguments, user_call)
         note_finished_call(server)
         return stored
 
@@ -138,7 +145,8 @@ class Steps(CallableOperationBackend[StepSettings]):
         ctx: RunContext[Any],
         name: str,
         body: Callable[[], Awaitable[Any]],
-        settings: StepSettings | None = None,
+        settings: StepSettings | None,
+        user_call: UserCall,
         arguments: Any = None,
     ) -> Any:
         """Make a step of a function for which Pydantic AI has no durable operation.
@@ -152,13 +160,13 @@ class Steps(CallableOperationBackend[StepSettings]):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         attempt, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
-        stored = await _tool_step(
-            ctx, step, call, attempt.outcome, settings or self._settings(name), changes, arguments
-        )
+        settings = declared_settings(user_call.function) | (settings or self._settings(name))
+        stored = await _tool_step(ctx, step, call, attempt.outcome, settings, changes, arguments, user_call)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
         if "result" in stored:
             return load_tagged(stored["result"])
+        refuse_limit(name, settings.get("limit"), stored["not_a_step"])
         warn(f"{step} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
         if attempt.unstorable:
             return attempt.unstorable[0]
@@ -174,6 +182,17 @@ class Steps(CallableOperationBackend[StepSettings]):
 
 def _part_of(key: tuple[object, ...], *kinds: type) -> Any:
     return next((part for part in key if isinstance(part, kinds)), None)
+
+
+def _user_call(
+    ctx: RunContext[Any], tool: ToolsetTool[Any] | ToolDefinition | None, arguments: dict[str, Any] | None
+) -> UserCall:
+    """Describe the call of a tool. Pydantic AI has validated the arguments of a function, but not of an MCP tool."""
+    definition: Any = getattr(tool, "tool_def", tool)
+    function_schema = getattr(getattr(tool, "call_func", None), "__self__", None)
+    function = getattr(function_schema, "function", None)
+    schema = getattr(definition, "parameters_json_schema", None) if function is None else None
+    return UserCall(called_tool.get() or ctx.tool_name or "tool", function, (), arguments or {}, schema, {"ctx": ctx})
 
 
 class ToolGuards(Guards):
@@ -229,18 +248,19 @@ async def _tool_step(
     settings: StepSettings,
     changes: ContextChanges,
     arguments: Any = None,
+    user_call: UserCall | None = None,
 ) -> Any:
     """One try of a call."""
     run, guards = run_of(ctx), guards_of(ctx)
     if guards is None:
-        return await _step(name, call, body, settings, run.deps, changes)
+        return await _step(name, call, body, settings, run.deps, changes, user_call=user_call)
     enter = guards.next_key(name, to_jsonable_python(arguments, serialize_unknown=True, bytes_mode="base64"))
 
     async def keyed() -> Any:
         enter()
         return await body()
 
-    step = partial(_step, name, call, keyed, settings, run.deps, changes)
+    step = partial(_step, name, call, keyed, settings, run.deps, changes, user_call=user_call)
     stored = await guards.make_try(name, step, lambda one: one.get("result", one) if isinstance(one, dict) else one)
     if guards.record.key is None and isinstance(stored, dict) and stored.get("kind") in _RETURNS:
         run.transcript.skip_result(ctx.tool_call_id)
@@ -308,6 +328,7 @@ async def _step(
     deps: Any,
     changes: ContextChanges | None = None,
     content: object = None,
+    user_call: UserCall | None = None,
 ) -> Any:
     """A step whose changes to `deps`, and to the rest of a tool's context, are there after a replay too."""
     is_new = False
@@ -319,7 +340,15 @@ async def _step(
 
     shared = None if deps is None else {"deps": deps}
     step = as_step(
-        name, call, make, codec=AsJson(), settings=settings, raises=(Exception,), shared=shared, content=content
+        name,
+        call,
+        make,
+        codec=AsJson(),
+        settings=settings,
+        raises=(Exception,),
+        shared=shared,
+        content=content,
+        user_call=user_call,
     )
     try:
         return await (step if changes is None else changes.restore(step))
@@ -340,7 +369,7 @@ class InSteps(WrapperToolset[Any]):
             return await self.wrapped.call_tool(name, tool_args, ctx, tool)
         server = server_of(tool, self.wrapped.id)
         body = partial(call_on, server, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool))
-        result = await self.steps.call_function(ctx, name, body, None, tool_args)
+        result = await self.steps.call_function(ctx, name, body, None, _user_call(ctx, tool, tool_args), tool_args)
         note_finished_call(server)
         return result
 
