@@ -256,7 +256,7 @@ class StepQueue:
             if self._stored is not None:
                 transaction.execute("delete_step_limit", self._line)
             return None
-        due_at = self._due_at if self._has_waiting else paused_until
+        due_at = paused_until or self._due_at  # nothing begins during a pause, and its end clears it
         row = StoredLimit(self._name, *self._quota, *self._front, paused_until, due_at)
         if row == self._stored:
             return None
