@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import claude_agent_sdk as sdk
 import pytest
 
-from osprotocol import ApprovalConfig, Context, current_step, testing, workflow
+from osprotocol import ApprovalConfig, Context, Limit, current_step, step, task, testing, workflow
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents._claude.calls import STALE
 from osprotocol.agents.claude import run_claude
@@ -516,3 +516,35 @@ async def test_people_are_asked_beside_a_background_command():
     shop.say(bash("tail -f /dev/null", run_in_background=True), pay(100))
     await finish("Go.")
     assert shop.paid == [100]
+
+
+async def pay_at_bank(given: dict) -> dict:
+    shop.payments.append((given["amount"], None))
+    return {"content": [{"type": "text", "text": "paid"}]}
+
+
+def use_tool(function):
+    tool = sdk.tool("pay", "Pay.", {"amount": int})(function)
+    shop.options = {"mcp_servers": {"shop": sdk.create_sdk_mcp_server("shop", tools=[tool])}}
+
+
+async def test_a_limited_step_as_a_tool_fails_the_run_before_the_model_hears_of_it():
+    use_tool(step(limit=Limit(1))(pay_at_bank))
+    shop.say(pay(1))
+    async with testing.connect():
+        execution = await turn("Pay.")
+        assert "its limit cannot apply" in execution.snapshot.error.message
+    assert (shop.paid, shop.told) == ([], [])
+
+
+async def test_a_tool_waits_for_a_limited_task():
+    limited = task(name="claude-pay", step_limit=Limit(1))(pay_at_bank)
+
+    async def tool(given):
+        return await (await limited.start(given)).result
+
+    use_tool(tool)
+    shop.say(pay(1))
+    async with testing.connect():
+        await (await turn("Pay.")).result
+    assert shop.told == ["paid"]

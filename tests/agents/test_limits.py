@@ -13,8 +13,8 @@ from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode
 from pydantic import BaseModel
 
-from osprotocol import Context, Limit, RetryLater, step, task, workflow
-from osprotocol.agents import Deny
+from osprotocol import Context, Limit, RetryLater, step, task, testing, workflow
+from osprotocol.agents import Ask, Deny
 from osprotocol.agents.langgraph import run_graph
 from tests.agents import langchain_model
 from tests.agents import limits_program as program
@@ -187,6 +187,53 @@ async def test_a_denied_call_does_not_count(ask):
         await results_of(flow_of(ask, [carrier.tool()], policy={"buy": Deny("No.")}, **options), [ANN])
         await results_of(flow_of(ask, [carrier.tool()], **options), [ANN])
         assert carrier.seconds == [0]
+
+
+async def test_the_validator_of_a_tool_does_not_count():
+    async with serving() as carrier:
+        tool = pydantic_ai.Tool(carrier.tool(), args_validator=lambda ctx, tenant, order: None)
+        await results_of(flow_of(program.ask_pydantic_ai, [tool], tools=hourly(lambda tenant: tenant)), [ANN])
+        assert carrier.seconds == [0]
+
+
+async def test_the_key_of_an_output_function_gets_its_arguments():
+    async def ask(ctx, functions, calls, **options):
+        agent = program.pydantic_agent([], calls, **options)
+        return await ctx.host(agent.run("Go.", output_type=pydantic_ai.ToolOutput(*functions, name="buy")))
+
+    async with serving() as carrier:
+        await results_of(flow_of(ask, [carrier.tool()], tools=hourly(lambda tenant: tenant)), [ANN], [BOB], [ANN])
+        assert carrier.seconds == [0, 0, HOUR]
+
+
+async def test_the_key_of_a_tool_without_a_function_gets_what_its_schema_has():
+    async def invoke(context, text):
+        return carrier.buy()
+
+    async with serving() as carrier:
+        schema = {"type": "object", "properties": {"tenant": {"type": "string"}, "note": {"type": "string"}}}
+        tool = agents.FunctionTool("buy", "Buy a label.", schema, invoke, strict_json_schema=False)
+        flow = flow_of(program.ask_openai, [tool], tools=hourly(lambda tenant, note: (tenant, note)))
+        await results_of(flow, [ANN], [BOB], [ANN])
+        assert carrier.seconds == [0, 0, HOUR]
+
+
+@everywhere
+async def test_an_approved_call_counts_once(ask, always_park):
+    people = testing.People(testing.Person("mia").approve(times=2))
+    async with serving(people=people, always_park=always_park) as carrier:
+        flow = flow_of(ask, [carrier.tool()], policy={"buy": Ask()}, tools={"buy": {"limit": HOURLY}})
+        await results_of(flow, [ANN], [BOB])
+        assert carrier.seconds == [0, HOUR]
+
+
+async def test_verify_passes_an_agent_with_limits(ask):
+    async def buy(tenant: str) -> str:
+        """Buy a label."""
+        return tenant
+
+    flow = flow_of(ask, [buy], tools={"buy": {"limit": HOURLY}})
+    assert await testing.Verifier(max_crashes=6).verify(flow, [ANN, BOB]) == "ann|bob"
 
 
 @pytest.mark.parametrize("adapter", ["langchain", "langgraph"])

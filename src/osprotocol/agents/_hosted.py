@@ -62,19 +62,19 @@ class StepSettings(TypedDict, total=False):
 
 def settings_of(tools: Mapping[str, StepSettings], name: str, function: object = None) -> StepSettings:
     """Return the options for the steps of a tool. They override those of its function, and ``*`` is for all others."""
-    return declared_settings(function) | tools.get(name, tools.get("*", StepSettings()))
+    return with_declared(tools.get(name, tools.get("*", StepSettings())), function)
 
 
-def declared_settings(function: object) -> StepSettings:
-    """Return the options of a tool's or node's function, if that is a `@step` with a limit.
+def with_declared(settings: StepSettings, function: object) -> StepSettings:
+    """Return a copy of some options, added to those of a tool's or node's function if that is a `@step` with a limit.
 
     Any other `@step` is a plain function to an agent, as in earlier releases, whose programs must not begin to retry.
     """
     definition = getattr(function, "__osp_step__", None) or getattr(function, "_step", None)  # the latter of a task
     if not isinstance(definition, StepDefinition) or definition.options.limit is None:
-        return StepSettings()
+        return StepSettings(**settings)
     options = {name: getattr(definition.options, name) for name in StepSettings.__annotations__}
-    return cast(StepSettings, {name: value for name, value in options.items() if value})
+    return cast(StepSettings, {name: value for name, value in options.items() if value} | dict(settings))
 
 
 def workflow_context() -> Context | None:

@@ -67,7 +67,7 @@ class LimitGuard:
             problem = f"it is called as a plain function inside step {self._step_name!r}"
         else:
             problem = f"it is called inside step {self._step_name!r}, which has the limit {self._held_name!r}"
-        advice = "make it a @task(step_limit=...), and write 'await (await the_task.start(...)).result' there"
+        advice = "make it a @task(step_limit=...), then start it there and wait for its result"
         self.error = WorkflowDefinitionError(f"step {name!r}", f"its limit cannot apply, because {problem}; {advice}")
         _fail(self.error)
 

@@ -24,7 +24,7 @@ from langgraph.types import Interrupt, RetryPolicy, interrupt
 from osprotocol._definition.options import timeout_of
 from osprotocol._foundation.ids import random_uuid
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol.agents._hosted import StepSettings, agent_step, as_step, declared_settings, record_of, setting, warn
+from osprotocol.agents._hosted import StepSettings, agent_step, as_step, record_of, setting, warn, with_declared
 from osprotocol.agents._langgraph.answers import Answers
 from osprotocol.agents._langgraph.config import CALL, SCRATCHPAD, SEND, options_of, own_options, own_writes, using
 from osprotocol.agents._langgraph.keys import Calls, Visit, note, with_all_tools
@@ -179,7 +179,7 @@ class NodeStep:
         """
         settings = StepSettings(**settings)
         timeout = timeout_of(settings.pop("timeout", None), "Durable.timeout")
-        settings = declared_settings(user_call.function) | settings
+        settings = with_declared(settings, user_call.function)
         user_call = user_call._replace(injected={"config": self._config, "runtime": self._runtime})
         await self._wait_for_try(policies)
         parts = parts_of_state(self._state) if policies is not None else {}

@@ -44,12 +44,12 @@ from osprotocol.agents._guards import Guards, warn_of_objection
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
-    declared_settings,
     name_without_suffix,
     record_of,
     settings_of,
     step_records,
     warn,
+    with_declared,
 )
 from osprotocol.agents._internals import require_internal
 from osprotocol.agents._limit_keys import UserCall
@@ -129,13 +129,16 @@ class Steps(CallableOperationBackend[StepSettings]):
             return answer
         # Pydantic AI itself stores the usage of a capability's operation.
         if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
+            config = StepSettings(**config)
+            if not hasattr(operation_id, "model_id"):
+                config.pop("limit", None)  # listing tools and validating arguments are not calls of a tool
             return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
         tool = _part_of(cache_key, ToolsetTool, ToolDefinition)
         server = server_of(tool, operation_id.toolset_id)
         body = partial(call_on, server, body)
         arguments = _part_of(cache_key, dict)
         user_call = _user_call(ctx, tool, arguments)
-        settings = declared_settings(user_call.function) | config
+        settings = with_declared(config, user_call.function)
         stored = await _tool_step(ctx, name, call, body, settings, ContextChanges(ctx), arguments, user_call)
         note_finished_call(server)
         return stored
@@ -160,7 +163,7 @@ class Steps(CallableOperationBackend[StepSettings]):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
         attempt, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
-        settings = declared_settings(user_call.function) | (settings or self._settings(name))
+        settings = with_declared(settings or self._settings(name), user_call.function)
         stored = await _tool_step(ctx, step, call, attempt.outcome, settings, changes, arguments, user_call)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
