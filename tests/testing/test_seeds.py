@@ -13,7 +13,7 @@ from fastapi import FastAPI
 from fastapi.testclient import TestClient
 
 import osprotocol
-from osprotocol import Context, Retry, connect, step, task, workflow
+from osprotocol import Context, Limit, Retry, RetryLater, connect, step, task, workflow
 from osprotocol._blocking.background import close_clients
 from osprotocol.testing._seed_rows import _KEY_BY_TABLE, _columns_by_table
 from osprotocol.testing._seeds import Seeds
@@ -44,6 +44,17 @@ def fail_once() -> str:
 @task(name="seeds.echo", on_complete=lambda _: calls.append("callback"))
 def echo(text: str) -> str:
     return note(text)
+
+
+@task(name="seeds.daily", step_limit=Limit(starts=1, per=DAY_S, key=lambda test: test))
+def daily(test: str) -> None:
+    calls.append("daily")
+
+
+@task(name="seeds.refused", step_limit=Limit(1))
+def refused(is_refused: bool) -> None:
+    if is_refused:
+        raise RetryLater(DAY_S, pause_limit=True)
 
 
 @workflow(name="seeds.waiting")
@@ -194,6 +205,39 @@ def test_a_retry_delay_follows_the_virtual_clock(seeds, web):
         assert osp.get(run_id).status == "completed"
 
 
+def test_a_rate_of_steps_follows_the_virtual_clock(seeds, web):
+    with seeds.recording("seed", ()):
+        for _ in range(3):
+            daily.delay("rate")
+    with a_test(seeds, "seed") as osp:
+        counts = []
+        for seconds in (DAY_S - PATIENCE_S, PATIENCE_S, DAY_S):
+            osp.clock.advance(seconds)
+            counts.append(calls.count("daily"))
+        assert counts == [1, 2, 3]
+
+
+def test_the_steps_of_two_seeds_wait_in_one_queue(seeds, web):
+    for name in ("first", "second"):
+        with seeds.recording(name, ()):
+            daily.delay("queue")
+            daily.delay("queue")
+    with a_test(seeds, "first", "second") as osp:
+        osp.clock.advance(3 * DAY_S)
+        assert calls.count("daily") == 4
+
+
+def test_the_pause_of_a_limit_follows_the_virtual_clock(seeds, web):
+    with seeds.recording("seed", ()):
+        refused.delay(True).wait()
+        run_id = refused.delay(False).id
+    with a_test(seeds, "seed") as osp:
+        osp.clock.advance(DAY_S - PATIENCE_S)
+        assert not osp.get(run_id).status.is_final
+        osp.clock.advance(PATIENCE_S)
+        assert osp.get(run_id).status == "completed"
+
+
 def test_an_ended_run_keeps_its_large_value_and_log_and_repeats_nothing(seeds, web):
     large = "x" * 600_000
     with seeds.recording("seed", ()):
@@ -328,7 +372,7 @@ def test_pytest_notes_the_fixtures_of_a_wider_scope(tmp_path):
 
 
 def test_a_new_table_of_runs_is_copied_or_left_out_on_purpose():
-    filled_by_triggers, live_only = {"labels"}, {"parts"}
+    filled_by_triggers, live_only = {"labels"}, {"parts", "step_slots"}
     of_a_server = {"replies", "audit", "audit_texts", "deliveries", "notifications"}
     of_runs = {table for table, columns in _columns_by_table().items() if "run" in columns}
     assert of_runs - _KEY_BY_TABLE.keys() == filled_by_triggers | live_only | of_a_server

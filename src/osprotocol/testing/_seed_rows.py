@@ -34,9 +34,12 @@ _KEY_BY_TABLE = {
     "large_uses": ("holder", "digest"),
     "large_values": ("digest", "part"),
     "schedules": ("name",),
+    "step_limits": ("line",),
+    "step_waits": ("run", "position"),
+    "deleted_starts": ("line", "at"),
 }
 """The tables that are copied, in the order of writing. Triggers fill the labels, the inboxes and the counts."""
-_TABLES_OF_A_RUN = ("journal", "requests", "logs", "kept_parts", "hooks", "joined_keys", "taken")
+_TABLES_OF_A_RUN = ("journal", "requests", "logs", "kept_parts", "hooks", "joined_keys", "taken", "step_waits")
 _CLOCK_SLACK_US = 60 * US_PER_S
 """A client corrects its clock by that of PostgreSQL, also backward."""
 _ADD_STOPPED_WORKER = """
@@ -82,6 +85,9 @@ def read_rows(database: Any, created: Created, changed_since: int) -> Rows:
         rows["large_uses"] = select("large_uses", _among("holder", holders))
         rows["large_values"] = select("large_values", _among("digest", {row["digest"] for row in rows["large_uses"]}))
         rows["schedules"] = select("schedules", _among("name", created.at_by_schedule))
+        # Only the limits that these runs wait for. Others may have been paused or used up by runs that are left behind.
+        lines = {wait["line"] for wait in rows["step_waits"]}
+        rows |= {table: select(table, _among("line", lines)) for table in ("step_limits", "deleted_starts")}
     for schedule in rows["schedules"]:
         _forget_older_history(schedule, created.at_by_schedule[schedule["name"]], ids)
     return rows
@@ -116,7 +122,7 @@ def _forget_older_history(schedule: Row, set_at: int, run_ids: set[str]) -> None
 
 
 def _among(column: str, values: Iterable[int | str]) -> str:
-    """Return a condition for both databases. The texts are digests and checked names, so they have no quotes."""
+    """Return a condition for both databases. The texts have only digests and checked names, so no apostrophes."""
     return f"{column} IN ({', '.join(map(repr, values)) or 'NULL'})"
 
 
@@ -158,12 +164,33 @@ def _snapshot_of_schema(address: Any) -> Iterator[Select]:
         yield _selecting(lambda sql: server.execute(sql).rows, f'"{address.schema}".')
 
 
+def _queues_of_steps(copies: list[Rows], limits: list[Row]) -> Rows:
+    """Return the queues under the limits of steps. They have no slots, since the steps that held those are gone."""
+    waits = _newest(copies, "step_waits", "run", among=("runs", "key"))
+    starts = _newest(copies, "deleted_starts", "line", among=("step_limits", "line"))
+    due_limits = []
+    for limit in limits:
+        # Each copy was moved in time by itself, so the stored front of a queue may be behind one of its steps.
+        places = ((wait["turn"], wait["queued_at"]) for wait in waits if wait["line"] == limit["line"])
+        turn, queued_at = min(places, default=(limit["turn"], limit["queued_at"]))
+        due_limits.append(limit | {"turn": turn, "queued_at": queued_at, "due_at": 1})  # the first timer fills it
+    return {"step_limits": due_limits, "step_waits": waits, "deleted_starts": starts}
+
+
+def _newest(copies: list[Rows], table: str, column: str, among: tuple[str, str]) -> list[Row]:
+    """Return the rows of each owner from the last copy that has that owner `among` the rows of a table and column."""
+    owners, key = among
+    last_by_owner = {owner[key]: copy for copy in copies for owner in copy[owners]}
+    return [row for copy in copies for row in copy[table] if last_by_owner.get(row[column]) is copy]
+
+
 def write_rows(path: Path, copies: list[Rows]) -> None:
     """Write copies of one database into a file without runs. Where they overlap, the later copy counts."""
     rows = {
         table: list({tuple(row[name] for name in key): row for copy in copies for row in copy[table]}.values())
         for table, key in _KEY_BY_TABLE.items()
     }
+    rows |= _queues_of_steps(copies, rows["step_limits"])
     # A message names the newest event before it, which may be one of a run that is left behind.
     last_event = max((event["id"] for event in rows["journal"]), default=0)
     rows["messages"] = [row | {"event": min(row["event"], last_event)} for row in rows["messages"]]

@@ -7,22 +7,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from datetime import datetime
 
+from osprotocol._foundation.clock import from_datetime, to_iso
 from osprotocol._lifecycle.rules import escalates_at
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import Event
+from osprotocol._lifecycle.step_limits import STEP_QUEUED
 from osprotocol._store.rows import checksum
 from osprotocol._values.json import decode
 from osprotocol.testing._seed_rows import Row, Rows
 
-_OTHER_INSTANTS = ("at", "active_since", "cancel_deadline")
-"""The columns with instants whose names do not end in ``_at``."""
+_OTHER_INSTANTS = ("at", "active_since", "cancel_deadline", "since", "reserved_until", "paused_until")
+"""The columns with instants whose names do not end in ``_at``. A ``turn`` is only an order."""
 
 
 def move_to(now: int, rows: Rows) -> None:
     """Change all times by the same duration, so that the newest event has happened at that instant."""
     by_us = now - max((event["at"] for event in rows["journal"]), default=now)
-    for table in ("runs", "journal", "requests", "logs", "messages"):
+    for table in ("runs", "journal", "requests", "logs", "messages", "step_limits", "step_waits", "deleted_starts"):
         for row in rows[table]:
             _shift_columns(row, by_us)
     for run in rows["runs"]:
@@ -32,6 +35,8 @@ def move_to(now: int, rows: Rows) -> None:
     for event in rows["journal"]:
         if instants := _instants_in(event):
             event["value"] = _shifted_in(event["value"], instants, by_us)
+        if event["type"] == STEP_QUEUED:
+            event["value"] = _with_shifted_pause(event["value"], by_us)
         event["checksum"] = checksum(event["run"], [event[name] for name in Event._fields])
     for row in rows["schedules"]:
         paused_at = None if row["paused_at"] is None else now
@@ -60,6 +65,14 @@ def _instants_in(event: Row) -> list[int]:
     if event["type"] == "request.closed" and "sent" in (data := decode(event["value"])):
         return [data["sent"]["at"]]
     return []
+
+
+def _with_shifted_pause(value: str, by_us: int) -> str:
+    """Move the end of the pause that a step was queued for, which the timeline shows."""
+    until = decode(value).get("until")
+    return (
+        value if until is None else value.replace(until, to_iso(from_datetime(datetime.fromisoformat(until)) + by_us))
+    )
 
 
 def _shifted_in(text: str, instants: Iterable[int | None], by_us: int) -> str:

@@ -189,7 +189,7 @@ class Trial:
             except BaseException:
                 await engine.close()
                 raise
-            engine.store.after = self._before_commit
+            engine.store.after = partial(self._before_commit, engine.store.after)
             return engine
 
         self._client = await Client(open_engine).open()
@@ -201,13 +201,13 @@ class Trial:
         self._is_answer = any(operation.force_sync for operation in operations)
         return commit(operations)
 
-    def _before_commit(self, transaction: Transaction) -> None:
-        """Note where the process could crash, and crash if this is where it is to.
+    def _before_commit(self, finish: Callable[[Transaction], None], transaction: Transaction) -> None:
+        """Let the engine `finish` a commit. Note where the process could crash, and crash if this is where it is to.
 
         Raises:
             EngineClosedError: it has crashed, so this is not stored.
         """
-        self.engine.worker.claimer.claim_newly_ready(transaction)
+        finish(transaction)
         points = []
         for altered in transaction.altered:
             for event in altered.events:
