@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from osprotocol import Context, Retry, Timeout, step, workflow
+from osprotocol import Context, Limit, Retry, RetryLater, Timeout, step, task, workflow
 
 
 @dataclass
@@ -59,3 +59,18 @@ async def publish_again(ctx: Context, topic: str) -> str:
 @workflow(name="tick-v2")
 async def tick_again(ctx: Context) -> int:
     return 1
+
+
+@step(retry=5, limit=Limit(5, starts=1, per=0.12, name="carrier"))
+def buy_label(order: int) -> str:
+    raise RetryLater(30, pause_limit=True)
+
+
+@task(limit=Limit(40, key=lambda tenant: tenant), step_limit=Limit(5))
+def sync_tenant(tenant: str) -> int:
+    raise RetryLater(30, pause_limit="yes")  # type: ignore[arg-type]
+
+
+label: str = buy_label.with_options(limit=Limit(1))(7)
+buy_label.with_options(limit=5)  # type: ignore[arg-type]
+task(step_limit=5)  # type: ignore[call-overload]

@@ -6,7 +6,7 @@ from pathlib import Path
 import apsw
 import pytest
 
-from osprotocol import connect
+from osprotocol import connect, testing
 from osprotocol.cli.target import load_workflows
 from osprotocol.workflow import known_workflows
 from tests.cli.conftest import Osp
@@ -103,6 +103,35 @@ def test_no_step_is_executed(osp: Osp, folder: Path) -> None:
     osp("run", "pays.py:bill", "--detach")
     assert osp("check", "pays.py").out == "bill: 1 of 1 runs would continue\n"
     assert not (folder / "ledger.txt").exists()
+
+
+@pytest.mark.parametrize("limit", ["Limit(starts=1, per=3600)", "Limit(2, name='other')", "None"])
+def test_a_run_that_waits_for_a_limit_continues_under_any_limit(osp: Osp, folder: Path, limit: str) -> None:
+    """The check neither takes a slot nor executes the step."""
+    (folder / "flow.py").write_text(
+        "from osprotocol import Context, Limit, step, workflow\n"
+        "@step(limit=Limit(starts=1, per=3600))\n"
+        "def pay(amount: int) -> None:\n"
+        "    with open('ledger.txt', 'a') as ledger: ledger.write(str(amount))\n"
+        "@workflow\n"
+        "async def bill(ctx: Context) -> None:\n"
+        "    await ctx.map(pay, [1, 2, 3])\n",
+        encoding="utf-8",
+    )
+
+    async def run_until_parked() -> None:
+        load_workflows(["flow.py"])
+        async with testing.connect(path=folder / "runs.db", autojump=False, always_park=True):
+            async for event in (await known_workflows()["bill"].start()).events():
+                if event.type == "run.parked":
+                    return
+
+    asyncio.run(run_until_parked())
+    said = osp("check", "--db", "runs.db", _change(folder, "Limit(starts=1, per=3600)", limit))
+    assert (said.out, (folder / "ledger.txt").read_text(encoding="utf-8")) == (
+        "bill: 1 of 1 runs would continue\n",
+        "1",
+    )
 
 
 def test_only_one_workflow_can_be_meant(osp: Osp, folder: Path, waiting: str) -> None:

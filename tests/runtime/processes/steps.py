@@ -23,7 +23,7 @@ from typing import Any
 
 from pydantic import BaseModel, Field
 
-from osprotocol import RetryLater, StepCodec, TerminalError, current_step, step
+from osprotocol import Limit, RetryLater, StepCodec, TerminalError, current_step, step
 
 tenant = contextvars.ContextVar("tenant", default="nobody")
 _log = logging.getLogger("tests.step_processes")
@@ -264,3 +264,9 @@ def lock_and_fail_once(path: str) -> int:
     if current_step().attempt == 1:
         raise error
     return current_step().attempt
+
+
+@step(process=True, limit=Limit(5, key=lambda tenant, is_refused: tenant))
+def ask_carrier(tenant: str, is_refused: bool) -> None:
+    if is_refused:
+        raise RetryLater(3_600, pause_limit=True)

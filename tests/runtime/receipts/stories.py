@@ -12,7 +12,7 @@ import traceback
 from contextlib import suppress
 from pathlib import Path
 
-from osprotocol import Retry, connect, current_step, testing, workflow
+from osprotocol import Limit, Retry, RetryLater, connect, current_step, testing, workflow
 from osprotocol.errors import RunFailedError
 from tests.patience import PATIENCE_S
 from tests.runtime.receipts.libraries import LIBRARIES, connected
@@ -28,6 +28,8 @@ EXPECTED = {
     "fork() writes again": (RESULT, 2),
     "a try that times out is rolled back": (RESULT, 1),
     "a run that is deleted and started again writes again": (RESULT, 2),
+    "a step that waits for its limit has no transaction": ([[RESULT] * 3, True], 3),
+    "a try that pauses its limit leaves no row": (RESULT, 1),
     "savepoints work": (RESULT, 1),
     "a commit inside is rejected": ("failed", 0),
     "a rollback inside is rejected": ("failed", 0),
@@ -60,9 +62,16 @@ def fail(*_):
     raise ConnectionError("the answer to the commit is lost")
 
 
+def has_no_writer(url):
+    """Take a lock that the transaction of any step would block, since that begins by writing its receipt."""
+    with connected(url) as execute:
+        execute("BEGIN EXCLUSIVE" if url.startswith("sqlite") else "LOCK TABLE osp_receipts NOWAIT")
+    return True
+
+
 class Stories:
-    def __init__(self, library, tag):
-        self.library, self.tag = library, tag
+    def __init__(self, library, url, tag):
+        self.library, self.url, self.tag = library, url, tag
 
     def booking(self, then=lambda session: None, **options):
         def body(session):
@@ -152,6 +161,26 @@ class Stories:
             assert second.id == first.id
             return await outcome(second)
 
+    async def limited(self):
+        book = self.booking(limit=Limit(starts=1, per=3_600))
+
+        async with testing.connect(autojump=False, always_park=True) as client:
+            executions = [await one_step(book).start() for _ in range(3)]
+            await executions[0].result
+            await client.clock.settle()
+            is_free = has_no_writer(self.url)
+            for execution in executions[1:]:
+                await client.clock.advance(3_600)
+                await execution.result
+            return [[await execution.result for execution in executions], is_free]
+
+    async def pausing(self):
+        def then(session):
+            if current_step().attempt == 1:
+                raise RetryLater(3_600, pause_limit=True)
+
+        return await run(self.booking(then, retry=1, limit=Limit(1)))
+
     async def savepoints(self):
         def then(session):
             with self.library.savepoint(session):
@@ -174,16 +203,16 @@ class Stories:
 
 _METHODS = (
     "at_once", "killed_before", "killed_after", "failing_try", "failing_after_commit", "retried", "forked", "timed_out",
-    "started_again", "savepoints", "committing", "rolling_back", "unstorable",
+    "started_again", "limited", "pausing", "savepoints", "committing", "rolling_back", "unstorable",
 )  # fmt: skip
 
 
-def _play(library, method):
+def _play(library, url, method):
     """In a process of its own. Returns the signal that ended it, or 0."""
     if pid := os.fork():
         return os.waitpid(pid, 0)[1]
     try:
-        found = asyncio.run(getattr(Stories(library, method), method)())
+        found = asyncio.run(getattr(Stories(library, url, method), method)())
     except BaseException:  # noqa: BLE001 - it becomes the outcome
         found = traceback.format_exc()
     Path(f"{method}.json").write_text(json.dumps(found))
@@ -201,8 +230,8 @@ def main(name, url):
     library, outcomes = LIBRARIES[name](url), {}
     for story, method in zip(EXPECTED, _METHODS, strict=True):
         if method.startswith("killed"):
-            assert _play(library, method) == signal.SIGKILL
-        _play(library, method)
+            assert _play(library, url, method) == signal.SIGKILL
+        _play(library, url, method)
         with connected(url) as execute:
             rows = execute(f"SELECT count(*) FROM entries WHERE tag = '{method}'").scalar()
         outcomes[story] = json.loads(Path(f"{method}.json").read_text()), rows

@@ -1,0 +1,67 @@
+"""Steps with ``process=True`` under a limit."""
+
+from pathlib import Path
+
+import pytest
+
+from osprotocol import Context, Limit, testing, workflow
+from osprotocol.errors import RunFailedError
+from osprotocol.testing.clock import START
+from tests.processes.waiting import until
+from tests.runtime.processes import steps
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(autouse=True)
+def _two_cores(monkeypatch):
+    monkeypatch.setenv("PYTHON_CPU_COUNT", "2")
+
+
+@workflow(name="process_limit_asks")
+async def asks(ctx: Context, tenant: str, is_refused: bool) -> None:
+    await ctx.step(steps.ask_carrier, tenant, is_refused)
+
+
+@workflow(name="process_limit_hangs")
+async def hangs(ctx: Context, marker: Path) -> list[int]:
+    return await ctx.step(steps.hang.with_options(timeout=60, limit=Limit(1)), marker)
+
+
+@workflow(name="process_limit_pids")
+async def pids(ctx: Context, count: int) -> int:
+    return len(await ctx.map(steps.pid.with_options(limit=Limit(starts=1, per=3_600)), range(count)))
+
+
+async def test_a_process_pauses_the_limit_of_its_key():
+    async with testing.connect() as client:
+        with pytest.raises(RunFailedError):
+            await (await asks.start("ann", True)).result
+        seconds = []
+        for tenant in ("bob", "ann"):
+            await (await asks.start(tenant, False)).result
+            seconds.append((client.clock.moment - START).total_seconds())
+        assert seconds == [0, 3_600]
+
+
+@pytest.mark.parametrize("ending", ["timeout", "cancel"])
+async def test_the_next_try_begins_only_after_a_killed_process_is_gone(tmp_path, ending):
+    marker = tmp_path / "pids"
+    async with testing.connect(autojump=False) as client:
+        first = await hangs.start(marker)
+        await until(marker.exists)
+        second = await hangs.start(marker)
+        await client.clock.settle()
+        await (client.clock.advance(60) if ending == "timeout" else first.cancel())
+        assert steps.pids_in(marker)[0] not in await second.result
+
+
+async def test_a_step_that_waits_for_its_limit_holds_no_process():
+    async with testing.connect(autojump=False) as client:
+        await pids.start(4)
+        await client.clock.settle()
+        assert await (await asks.start("ann", False)).wait() == "completed"
+
+
+async def test_verify_passes_limited_process_steps():
+    assert await testing.Verifier(max_crashes=3).verify(pids, 2) == 2
