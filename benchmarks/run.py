@@ -17,6 +17,7 @@ from suite import (
     deployed_part,
     headline,
     large_part,
+    limits_part,
     machine,
     page,
     queues_part,
@@ -37,6 +38,7 @@ PARTS = {
     "queues": queues_part,
     "shapes": shapes_part,
     "sqlite": sqlite_part,
+    "limits": limits_part,
 }
 ROUNDS = {"full": 3, "quick": 1}
 

@@ -13,6 +13,7 @@ from tests.patience import PATIENCE_S
 
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
+    from limits.mock_api import Quota
     from server.streams import Stream
     from shapes.shape import Row
     from suite import (
@@ -20,6 +21,7 @@ with pytest.MonkeyPatch.context() as patch:
         comparisons,
         deployed_part,
         headline,
+        limits_part,
         page,
         queues_part,
         report,
@@ -315,3 +317,21 @@ def test_a_deployment_loses_only_to_an_alternative():
     alternatives = {"file-osp": {"result": 8, "webs": 400}, "file-huey": {"result": 50, "webs": 800}}
     results = results_of(alternatives | {"plain": {"rate": 900}, "on_failed": {"rate": 700}})
     assert losses(comparisons.table_of_figures(results, DEPLOYED_ROWS)) == ["400"]
+
+
+def test_the_mock_api_rejects_the_eleventh_call_of_a_second():
+    quota = Quota()
+    statuses = [quota.answer(number / 100).status for number in range(11)]
+    assert (statuses, quota.over_rate) == ([200, 200, 200, 500] * 2 + [200, 200, 429], 1)
+
+
+def test_the_mock_api_counts_the_calls_after_the_one_that_learned_of_its_outage():
+    quota = Quota()
+    answers = [quota.answer(second) for second in range(66)]
+    assert ([answer.retry_after_s for answer in answers[60:]], quota.during_outage) == ([5, 4, 3, 2, 1, None], 4)
+
+
+def test_every_round_with_a_limit_is_held_against_the_targets():
+    fine, late = limits_part.Outcome(0, 0, 4, 30), limits_part.Outcome(0, 0, 5, 30)
+    rounds = {"limit-sqlite": [fine, fine, late], "retries-sqlite": [limits_part.Outcome(20, 268, 48, 20)]}
+    assert list(limits_part.missed(rounds)) == ["SQLite, with a limit: 5 calls during Retry-After; at most 4"]
