@@ -289,7 +289,8 @@ def _named_step_limit(limit: Limit, step_name: str) -> Limit:
     """Return a step's limit with a name, which the limit of no workflow may have."""
     name = limit.name or step_name
     for known in list(_workflows.values()):
-        if known.options.limit is not None and known.options.limit.name == name:
+        is_redefined = known._is_task and known.name == step_name  # as in a notebook; `register` checks the new task
+        if known.options.limit is not None and known.options.limit.name == name and not is_redefined:
             raise _shared_name_error(name, known.name, step_name)
     return limit if limit.name else limit._with_name(name)
 

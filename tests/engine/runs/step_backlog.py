@@ -27,7 +27,7 @@ def statements(schema, run, waiting, *, cancelled):
         WITH RECURSIVE numbers (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n < {waiting - 1})
         SELECT CASE WHEN n % 2 = 1 AND n < {2 * cancelled} THEN {_DELETED_RUN} + n ELSE {run} END, '' || n, 'call',
           '{LINE}', CASE WHEN n % 2 = 0 THEN 'big' ELSE 't' || (n / 2 % {others}) END, n,
-          CASE WHEN n % 2 = 0 THEN n / 2 ELSE n / 2 / {others} END, n FROM numbers""",  # noqa: S608 - numbers
+          CASE WHEN n % 2 = 0 THEN n / 2 ELSE n / 2 / {others} END, n FROM numbers""",
     ]
 
 
