@@ -99,10 +99,8 @@ BATCHES = Recipe(
     messages=(*_messages("changed", 1, 2), Message("changed", 3, after=20)),
     is_endless=True,
 )
-RATE_LIMIT = Recipe("schedules: Stay below an API's rate limit", "buy_label", (7,), once("paid 7"))
-FAIRNESS = Recipe(
-    "schedules: Fairness between tenants", "sync_tenant", ("ann", [1, 2]), once("pushed ann 1", "pushed ann 2")
-)
+RATE_LIMIT = Recipe("schedules: Stay below an API's rate limit", "ship", (7,), once("paid 7"))
+FAIRNESS = Recipe("schedules: Fairness between tenants", "push", ("ann", 1), once("pushed ann 1"))
 TIME_ZONE = Recipe("schedules: Schedule in a time zone", "close_books", (), once("closed 2025-12-31"), addition=_PRINT)
 RECIPES = (
     REINDEX,

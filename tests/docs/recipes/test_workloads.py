@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from osprotocol import RetryLater, current_step, testing
+from osprotocol import current_step, testing
 from osprotocol.connect import connect_hooked
 from osprotocol.testing.clock import START
 from tests.docs.recipes.catalog import BATCHES, FAIRNESS, IMPORT, RATE_LIMIT, TIME_ZONE, has_every_row
@@ -94,25 +94,28 @@ async def test_the_api_gets_calls_within_its_rate_although_most_are_retried(tmp_
         if len(times_by_order[order]) == 1:
             raise ConnectionError
         if len(times_by_order[order]) == 2:
-            raise RetryLater(45)
+            return SimpleNamespace(status_code=429, headers={"Retry-After": "3"})
+        return SimpleNamespace(status_code=200)
 
     async with Application(RATE_LIMIT, tmp_path, {"carrier": SimpleNamespace(buy_label=buy_label)}) as app:
         await app.client.start_many(app.workflow, list(times_by_order))
-        await app.live_through(disturbance, 20, 200)
+        await app.live_through(disturbance, 20, 250)
     calls = sorted(at for times in times_by_order.values() for at in times)
     assert (len(calls), len(keys)) == (90, 30)
     assert min(later - at for at, later in zip(calls, calls[50:], strict=False)) >= timedelta(minutes=1)
-    assert min(third - second for _, second, third in times_by_order.values()) >= timedelta(seconds=45)
+    refusals = [second for _, second, _ in times_by_order.values()]
+    assert not [at for at in calls for refused in refusals if refused < at < refused + timedelta(seconds=3)]
 
 
 @disturbed
 async def test_a_small_tenant_does_not_wait_for_the_backlog_of_a_large_one(tmp_path, disturbance):
     world = World(lambda: None)
-    async with Application(FAIRNESS, tmp_path, world.services) as app:
-        for first in range(0, 60, 20):
-            await app.workflow.start("large", list(range(first, first + 20)))
+    async with Application(FAIRNESS, tmp_path, world.services, ("@task", "# deployed\n@task")) as app:
+        for record in range(60):
+            await app.workflow.start("large", record)
         await app.clock.settle()
-        await app.workflow.start("small", list(range(5)))
+        for record in range(5):
+            await app.workflow.start("small", record)
         await app.live_through(disturbance, 15, 75)
         assert world.has_once(*(f"pushed small {record}" for record in range(5)))
         await app.clock.advance(400)
