@@ -190,6 +190,20 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             _KEY | _TITLE,
             {"key": "1", "name": "charge"},
         ),
+        "step.queued": Sample(
+            "A try of the step waits for its limit.",
+            {
+                "limit": "name of the limit",
+                "reason": "`concurrency`, `rate` or `pause`, when the wait began",
+                "until": "end of the pause",
+            },
+            {"key": "1", "name": "buy_label", "data": {"limit": "carrier", "reason": "pause", "until": UNTIL}},
+        ),
+        "step.woken": Sample(
+            "It is the turn of a queued try. It begins if its limit still has room, and is otherwise queued again.",
+            {},
+            {"key": "1", "name": "buy_label"},
+        ),
         "step.spent": Sample(
             "A try of a step has ended that called `current_step().spend`.",
             _SPENT,

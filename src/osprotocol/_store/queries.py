@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from importlib.resources import files
 from typing import Any, NamedTuple
 
-from osprotocol._lifecycle.formats import NEWEST_FORMAT
+from osprotocol._lifecycle.formats import NEWEST_FORMAT, STEP_LIMITS
 from osprotocol._lifecycle.schedules import NEWER, Schedule
 from osprotocol._lifecycle.state import DELETE_EVERY_US, MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
 
@@ -28,8 +28,15 @@ _READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at
 """The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
 IS_RETRYING = "r.retrying LIKE '[' || r.epoch || ',%' AND r.pause_at IS NULL"
 """Whether the unfinished run ``r`` is retrying: see _lifecycle/retries.py."""
+_STEP_WAITS_SINCE = f"""CASE WHEN r.format >= {STEP_LIMITS} AND r.ended_at IS NULL
+THEN (SELECT min(since) FROM step_waits WHERE run = r.key AND reserved_until IS NULL) END"""  # noqa: S608 - a number
+"""Since when steps of the run ``r`` have waited for a limit; NULL if none does."""
+_STEP_LIMIT_STATE = """l.name, l.runs, l.starts, l.per_ms, l.paused_until, l.due_at,
+(SELECT count(*) FROM step_slots WHERE line = l.line),
+(SELECT count(*) FROM step_waits WHERE line = l.line AND reserved_until >= l.due_at)"""
+"""The row ``l`` of ``step_limits`` in the order of the fields of `LimitState`."""
 _OUTLINE = f"""id, workflow, labels, status, started_at, cancel <> 'none', pause_at IS NOT NULL, {IS_RETRYING},
-attempt = 0 AND coalesce(wake_at, retry_at) IS NOT NULL"""
+attempt = 0 AND coalesce(wake_at, retry_at) IS NOT NULL, executing = 0 AND {_STEP_WAITS_SINCE} IS NOT NULL"""
 """The run ``r`` in the order of the fields of `Outline`."""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
@@ -112,6 +119,8 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
         "{instr}": instr,
         "{lane}": _LANE,
         "{step_limit_due_at}": _STEP_LIMIT_DUE_AT,
+        "{step_waits_since}": _STEP_WAITS_SINCE,
+        "{step_limit_state}": _STEP_LIMIT_STATE,
         "{may_expire}": _MAY_EXPIRE,
         "{is_kept}": _IS_KEPT,
         "{delete_at}": f"(ended_at + keep_us + {DELETE_EVERY_US - 1}) / {DELETE_EVERY_US} * {DELETE_EVERY_US}",
@@ -131,6 +140,7 @@ def load_queries(package: str, greatest: str, place: str = "ready_at", instr: st
     queries |= read_queries("_store", "health.sql") | read_queries("_store", "new_code.sql")
     queries |= read_queries("_store", "timeouts.sql") | read_queries("_store", "outlines.sql")
     queries |= read_queries("_store", "parts.sql") | read_queries("_store", "step_limits.sql")
+    queries |= read_queries("_store", "step_health.sql")
     queries |= read_queries(package, "queries.sql")
     lanes, selected = queries.pop("with_ready_lanes"), queries.pop("and_is_selected")
     ready = queries["ready_runs"].replace("{with_ready_lanes}", lanes)

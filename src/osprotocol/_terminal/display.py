@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from osprotocol._foundation import debugger
 from osprotocol._terminal.status_line import StatusLine
 from osprotocol._terminal.text import clean, duration, for_terminal, is_terminal, say, so_far
-from osprotocol._text.status import state_text
+from osprotocol._text.status import awaited, limit_waits, state_text
 from osprotocol.protocol.events import LogLine, StepRecord
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
 
@@ -54,6 +54,8 @@ class Lines(Display):
         text_by_key = {"": f"{run.status.value}{progress_text(run.progress)}"} if run.event else {}
         for step in running:
             text_by_key[step.key] = f"[{clean(step.name)}]{progress_text(step.progress) or ' running'}"
+        for wait in limit_waits(run):
+            text_by_key[f"limit {wait.limit}"] = f"waits for {clean(awaited(wait))}"
         for key, text in text_by_key.items():
             if self._last_text_by_key.get(key) != text:
                 say(f"{run.id} {text}")
@@ -113,7 +115,7 @@ class Bar(Display):
         total = run.progress.total or None
         self._progress.update(
             self._task,
-            description=bar_text(run) + running_text(running),
+            description=bar_text(run) + running_text(running) + limits_text(run),
             total=total,
             completed=min(run.progress.current, total) if total else 0,
             count=count_text(run.progress),
@@ -181,6 +183,11 @@ def running_text(running: Sequence[StepRecord]) -> str:
         if step.started_at is not None
     ]
     return "".join(texts) + (f" · {len(running) - _STEPS_SHOWN} more" if len(running) > _STEPS_SHOWN else "")
+
+
+def limits_text(run: RunSnapshot) -> str:
+    """Return the limits that steps wait for, and why."""
+    return "".join(f" · waits for {clean(awaited(wait))}" for wait in limit_waits(run)[:_STEPS_SHOWN])
 
 
 def count_text(progress: ExecutionProgress) -> str:

@@ -39,6 +39,7 @@ class Outline(NamedTuple):
     is_paused: bool
     is_retrying: bool
     is_scheduled: bool
+    waits_for_step_limit: bool = False
 
     @property
     def has_ended(self) -> bool:
@@ -47,7 +48,7 @@ class Outline(NamedTuple):
 
     @property
     def activity(self) -> str:
-        """A key of `STATUS_BY_ACTIVITY`. A queued run is waiting for its limit or for a worker."""
+        """A key of `STATUS_BY_ACTIVITY`. A queued run is waiting for a worker, its limit or that of a step."""
         if self.has_ended:
             return self.status
         if self.is_cancelling:
@@ -58,6 +59,8 @@ class Outline(NamedTuple):
             return "scheduled"
         if self.is_retrying and self.status != "awaiting":
             return "retrying"
+        if self.waits_for_step_limit and self.status != "awaiting":
+            return "queued"
         return ACTIVITY_BY_STATUS[self.status]
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final, assert_never
 
 from osprotocol._foundation import limits
@@ -21,6 +21,7 @@ from osprotocol._lifecycle.state import RequestState
 from osprotocol._text.excerpts import items_in, with_items
 from osprotocol._text.format import NEARLY, count, listed, rough
 from osprotocol.errors._wording import failed_child_workflows, without_run_suffix
+from osprotocol.protocol._queues import QueueHealth
 from osprotocol.protocol.request import Request, Response
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import Retrying, RunSnapshot, Waiting
@@ -29,6 +30,8 @@ NEEDS_DEVELOPER: Final = "a developer must look at it"
 HIDDEN_FAILURE: Final = "a child run of another workflow did not complete"
 _WRAPPER_ERRORS: Final = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
 _ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed", "cancelled": "was cancelled"}
+_WORDS_BY_LIMIT_REASON: Final = {"concurrency": "all slots in use", "rate": "rate used up", "pause": "paused"}
+WHEN_LIMIT_ALLOWS: Final = "when its limit allows"
 
 
 # ----------------------------------------------------------------------- runs
@@ -87,6 +90,8 @@ def awaited(wait: Waiting) -> str:
     match wait.kind:
         case "message":
             return f"{'call' if (wait.prompt or '').endswith(calls.SUFFIX) else 'message'} {wait.prompt}"
+        case "place" if wait.limit is not None:
+            return wait.prompt or wait.limit
         case "place":
             return f"a place; run {wait.run_id} has it, {wait.prompt}" if wait.run_id else f"a place, {wait.prompt}"
         case "paused":
@@ -95,6 +100,30 @@ def awaited(wait: Waiting) -> str:
             return wait.prompt or "a person"
         case _:
             assert_never(wait.kind)
+
+
+def limit_waits(run: RunSnapshot) -> list[Waiting]:
+    """Return the waits of a run's steps for their limits."""
+    return [wait for wait in run.waiting_on if wait.limit is not None]
+
+
+def limit_reason_words(reason: str) -> str:
+    """Return why steps wait for a limit: ``all slots in use``, ``rate used up`` or ``paused``."""
+    return _WORDS_BY_LIMIT_REASON.get(reason, reason)
+
+
+def describe_limit_wait(limit: str, step: str, reason: str) -> str:
+    """Return the object of "waits for": ``limit 'carrier' of step buy (paused)``."""
+    of_step = "" if step == limit else f" of step {step}"
+    return f"limit {limit!r}{of_step} ({limit_reason_words(reason)})"
+
+
+def describe_limited_steps(lane: QueueHealth) -> str:
+    """Return which limits the steps of a workflow wait for: ``3 steps waiting for limit 'carrier' (paused)``."""
+    return ", ".join(
+        f"{count(waiting.steps, 'step')} waiting for limit {waiting.limit!r} ({limit_reason_words(waiting.reason)})"
+        for waiting in lane.limited_steps
+    )
 
 
 def error_text(run: RunSnapshot) -> str:
@@ -112,6 +141,19 @@ def failed_try(retrying: Retrying) -> str:
 def next_try(until: timedelta) -> str:
     """Return ``next try in 5 min`` or ``next try now``, given the time until it is due."""
     return f"next try in {rough(until, NEARLY)}" if until >= timedelta(seconds=1) else "next try now"
+
+
+def try_waits_for_limit(run: RunSnapshot, now: datetime) -> bool:
+    """Return whether the next try of a step is due, and waits for its limit."""
+    if run.retrying is None or run.retrying.next_at > now:
+        return False
+    return any(wait.step == run.retrying.step for wait in limit_waits(run))
+
+
+def next_try_of(run: RunSnapshot, now: datetime) -> str:
+    """As `next_try`, for a run that retries. A try that is due may still wait for its limit."""
+    assert run.retrying is not None
+    return f"next try {WHEN_LIMIT_ALLOWS}" if try_waits_for_limit(run, now) else next_try(run.retrying.next_at - now)
 
 
 def error_line(type: str, message: str) -> str:

@@ -10,7 +10,7 @@ from osprotocol._foundation import limits
 from osprotocol._lifecycle.state import START_STEP
 from osprotocol._terminal.display import own_title
 from osprotocol._text.outlines import Outline
-from osprotocol._text.status import own_pause
+from osprotocol._text.status import limit_waits, own_pause
 from osprotocol.engine import Engine, EventHead, Filter
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import StepRecord
@@ -99,6 +99,7 @@ def _outline_of(run: RunSnapshot) -> Outline:
         is_paused=own_pause(run) is not None,
         is_retrying=run.retrying is not None,
         is_scheduled=run.start_at is not None,
+        waits_for_step_limit=run.worker is None and bool(limit_waits(run)),
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Literal
 
 from osprotocol.protocol._pauses import PauseInfo
 from osprotocol.protocol._wire import Instant, Wire
@@ -46,6 +47,24 @@ class Stopped(Wire):
     reason: str
 
 
+class LimitedSteps(Wire):
+    """The steps that wait for one limit for the same reason, under any of its keys.
+
+    Attributes:
+        limit: the name of the limit.
+        reason: all its slots are in use (``concurrency``), its ``rate`` is used up, or a ``pause`` applies.
+        steps: how many are in its queues. Of a large fan-out, only the next ones are.
+        oldest_wait_ms: how long the oldest of them has waited.
+        until: for a pause, when it ends; with several keys, when the last does.
+    """
+
+    limit: str
+    reason: Literal["concurrency", "rate", "pause"]
+    steps: int
+    oldest_wait_ms: int
+    until: Instant | None = None
+
+
 class QueueHealth(Wire):
     """The runs of one workflow in one queue.
 
@@ -53,8 +72,9 @@ class QueueHealth(Wire):
         workflow: empty for a paused queue without any.
         ready: runs that wait only for a worker, including due timers and schedules, and those of a dead worker.
         oldest_wait_ms: how long the oldest of these has waited.
-        limited: runs that wait for a slot under a limit.
-        oldest_limited_ms: how long the oldest of these has waited since its last change.
+        limited: runs that wait for a slot under their limit, or under that of a step.
+        oldest_limited_ms: how long the oldest of these has waited since its last change, or its step has.
+        limited_steps: the limits that steps wait for, and why.
         executing: runs that a worker holds.
         pauses: of the workflow and of the queue. Their runs count as ready.
         workers: ids of the workers that take these runs.
@@ -71,6 +91,7 @@ class QueueHealth(Wire):
     oldest_wait_ms: int = 0
     limited: int = 0
     oldest_limited_ms: int = 0
+    limited_steps: tuple[LimitedSteps, ...] = ()
     executing: int = 0
     retrying: Retries | None = None
     stopped: Stopped | None = None

@@ -30,15 +30,18 @@ class Waiting(Wire):
     """Something that a run is waiting for.
 
     Attributes:
-        kind: what the run is waiting for. ``place`` is a slot under a limit.
+        kind: what the run is waiting for. ``place`` is a slot under its limit, or under that of a step.
         since: when the wait began.
         who: names of the people who may act. Empty means everyone who may answer requests.
-        until: the deadline, if any.
+        until: the deadline, if any; for a paused limit, the end of the pause.
         request_id: the open request, if any.
         settled: for a pause: False while running steps are still finishing.
-        prompt: the question, or the reason for the pause.
+        prompt: the question, the reason for the pause, or a description of the wait for a slot.
         run_id: the child run that is waiting, or the run that holds the slot; None for this run.
         key: for a message: its key. Its name is the prompt.
+        limit: the name of the limit, if steps wait for it. A run has one entry for each such limit.
+        step: one of those steps: the one that is retrying, or else the one that has waited longest.
+        reason: why it waits: all slots are in use (``concurrency``), the ``rate`` is used up, or a ``pause`` applies.
     """
 
     kind: Literal["approval", "input", "message", "paused", "attention", "place"]
@@ -50,6 +53,9 @@ class Waiting(Wire):
     prompt: str | None = None
     run_id: str | None = None
     key: str | None = None
+    limit: str | None = None
+    step: str | None = None
+    reason: Literal["concurrency", "rate", "pause"] | None = None
 
 
 class ErrorInfo(Wire):
@@ -78,7 +84,7 @@ class Retrying(Wire):
         failures: how often it has failed.
         error: the last error.
         since: when the failures began.
-        next_at: when the next try is due. It is past while that try executes or waits for a worker.
+        next_at: when the next try is due. It is past while that try executes, or waits for a worker or a limit.
     """
 
     step: str | None = None

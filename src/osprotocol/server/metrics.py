@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import accumulate, groupby, product
+from typing import get_args
 
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, Counter, Histogram, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
@@ -16,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from osprotocol._engine.views.durations import DURATION_BOUNDS_S, OUTCOMES
 from osprotocol._engine.views.statistics import Decisions
 from osprotocol._foundation.clock import monotonic_s, to_datetime
+from osprotocol._lifecycle.step_limits import Reason
 from osprotocol._services.incidents.rules import find_incidents
 from osprotocol._services.incidents.survey import Survey
 from osprotocol.protocol._queues import QueueHealth
@@ -132,6 +134,7 @@ class Metrics:
         now += _schedule_gauges(schedules, skipping_since, statistics.at) + _worker_gauges(workers, statistics.at)
         named = [one for one in queues if one.workflow]
         now += [*_workflow_gauges(named), *_queue_gauges(queues), _duration_histogram(named, durations)]
+        now.append(_limited_steps_gauge(queues))
         return generate_latest(_Told([runs, ages, waits, incidents, *now, *self._registry.collect()]))
 
 
@@ -165,7 +168,7 @@ def _queue_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
         ("osp_queue_executing", "As osp_runs_executing, by queue.", lambda one: one.executing),
         ("osp_queue_oldest_seconds", "As osp_ready_oldest_seconds, by queue.", lambda one: one.oldest_wait_ms / 1_000),
         ("osp_queue_workers", "As osp_workers, by queue.", lambda one: len(one.workers)),
-        ("osp_queue_limited", "Runs that wait for a slot under a limit.", lambda one: one.limited),
+        ("osp_queue_limited", "Runs that wait under their limit or that of a step.", lambda one: one.limited),
         ("osp_queue_paused", "1 if the workflow or the queue is paused.", lambda one: bool(one.pauses)),
     )
     for name, text, value_of in gauges:
@@ -173,6 +176,18 @@ def _queue_gauges(queues: Sequence[QueueHealth]) -> Iterable[GaugeMetricFamily]:
         for one in queues:
             family.add_metric([one.workflow, one.queue], value_of(one))
         yield family
+
+
+def _limited_steps_gauge(queues: Sequence[QueueHealth]) -> GaugeMetricFamily:
+    """Return a series for each reason of each limit that steps wait for. Keys are unbounded, and so are no label."""
+    family = GaugeMetricFamily("osp_steps_limited", "Steps that wait for a limit.", labels=["limit", "reason"])
+    waiting = [steps for lane in queues for steps in lane.limited_steps]
+    steps_by_labels = dict.fromkeys(product(sorted({steps.limit for steps in waiting}), get_args(Reason)), 0)
+    for steps in waiting:
+        steps_by_labels[steps.limit, steps.reason] += steps.steps
+    for labels, number in steps_by_labels.items():
+        family.add_metric(labels, number)
+    return family
 
 
 def _duration_histogram(

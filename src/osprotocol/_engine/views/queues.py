@@ -11,8 +11,10 @@ from functools import cache
 from typing import NamedTuple
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._engine.runs.step_limit_state import LimitState
 from osprotocol._engine.views.durations import Ended, count_of, median_ms, read_ended
 from osprotocol._engine.views.pauses import read_pauses
+from osprotocol._engine.views.step_limits import QueuedSteps, sum_up
 from osprotocol._engine.views.workers import unserved_queue
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.labels import RunLabels
@@ -44,6 +46,8 @@ class _Group(NamedTuple):
     limited_since: int | None
     moving: int
     retrying: int
+    step_limited: int
+    step_limited_since: int | None
 
 
 class _Retry(NamedTuple):
@@ -59,6 +63,7 @@ class _Lane:
 
     ready_by_instant: Counter[int] = field(default_factory=Counter)
     limited_by_instant: Counter[int] = field(default_factory=Counter)
+    queued_steps: list[QueuedSteps] = field(default_factory=list)
     executing: int = 0
     unserved: int = 0
     is_queue_unserved: bool = False
@@ -154,16 +159,27 @@ class _Survey:
             if group.owner is None:
                 with suppress(CorruptDatabaseError):  # lists and `osp doctor` report the damage
                     self._find_workers(group)
-            lane = self._lane(group.workflow, group.queue)
-            if group.limited_since is not None:
-                lane.limited_by_instant[group.limited_since] += group.limited
-            if group.ready_since is not None:
-                lane.ready_by_instant[group.ready_since] += group.ready
-            if group.owner in self._died_at:  # even if nobody has released its runs yet
-                lane.ready_by_instant[self._died_at[group.owner]] += group.runs
-            elif group.owner is not None:
-                lane.executing += group.runs
+            self._count(group)
         self._add_troubled(has_retries=any(group.retrying for group in groups))
+        if any(group.step_limited for group in groups):
+            self._add_queued_steps()
+
+    def _count(self, group: _Group) -> None:
+        lane = self._lane(group.workflow, group.queue)
+        if group.limited_since is not None:
+            lane.limited_by_instant[group.limited_since] += group.limited
+        if group.step_limited_since is not None:
+            lane.limited_by_instant[group.step_limited_since] += group.step_limited
+        if group.ready_since is not None:
+            lane.ready_by_instant[group.ready_since] += group.ready
+        if group.owner in self._died_at:  # even if nobody has released its runs yet
+            lane.ready_by_instant[self._died_at[group.owner]] += group.runs
+        elif group.owner is not None:
+            lane.executing += group.runs
+
+    def _add_queued_steps(self) -> None:
+        for workflow, queue, steps, since, *limit in self._reader.rows_for_display("limited_steps"):
+            self._lane(workflow, queue).queued_steps.append(QueuedSteps(steps, since, LimitState._make(limit)))
 
     def _add_troubled(self, *, has_retries: bool) -> None:
         rows = self._reader.rows_for_display
@@ -202,6 +218,7 @@ class _Survey:
             oldest_wait_ms=(now - min([now, *lane.ready_by_instant])) // US_PER_MS,
             limited=lane.limited_by_instant.total(),
             oldest_limited_ms=(now - min([now, *lane.limited_by_instant])) // US_PER_MS,
+            limited_steps=sum_up(lane.queued_steps, now),
             executing=lane.executing,
             retrying=self._retries(lane.retries),
             stopped=self._stopped(lane.attention) if lane.attention else None,

@@ -8,6 +8,7 @@ from typing import Any
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import shown_event, waiting_below
 from osprotocol._engine.views.holds import describe_held_slots, describe_queue_pause
+from osprotocol._engine.views.step_limits import describe_outlasting_threads, limit_waits_of, wire_wait
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.formats import FIRST_FORMAT
@@ -111,11 +112,12 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
         holders = ("places", (state.line, 1)), ("holder_without_children", (state.line,))
         reader.fetch([*holders, ("count_before", _place_of(state)), ("pauses", ())])
     try:
+        limit_waits = limit_waits_of(reader, state)
         return snapshot_of(
             state,
             worker=_worker_name(reader, state.owner),
-            stuck=_stuck(reader, state),
-            below=(*waiting_below(reader, state), *waiting_for_slot(reader, state)),
+            stuck=_stuck(reader, state) or describe_outlasting_threads(reader, limit_waits),
+            below=(*waiting_below(reader, state), *waiting_for_slot(reader, state), *map(wire_wait, limit_waits)),
         )
     except CorruptDatabaseError:
         return damaged_run(state)

@@ -11,6 +11,7 @@ from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.saga_records import ROLLED_BACK
 from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.step_limits import STEP_QUEUED
 from osprotocol._lifecycle.undos import Undo, Undos
 from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reader
@@ -55,12 +56,16 @@ class StepRecords:
         elif event.type in STEPS_OVER:
             is_final = event.status is not None and event.status.is_final
             self._interrupt([*self.records] if is_final else self._executing)
-        elif event.type == POSTPONED:
-            self._executing.discard(key := event.position or "")
-            if key in self.records and self.records[key].attempts == 1:
-                del self.records[key]
+        elif event.type == POSTPONED or (event.type == STEP_QUEUED and event.position in self._executing):
+            self._withdraw_start(event.position or "")
         elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
             self._record(event)
+
+    def _withdraw_start(self, key: str) -> None:
+        """Forget the start of a try that has not begun after all."""
+        self._executing.discard(key)
+        if key in self.records and self.records[key].attempts == 1:
+            del self.records[key]
 
     def _set_aside(self, event: Event) -> None:
         forgotten, offered = set_aside_by(event)

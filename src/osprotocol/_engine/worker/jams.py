@@ -1,10 +1,11 @@
-"""`Jams`: notices that steps which wait for other runs fill a worker, so that those runs cannot begin."""
+"""`Jams`: notices that steps which wait for other runs fill a worker or a limit, so that those runs cannot continue."""
 
 from __future__ import annotations
 
 import logging
 from collections.abc import Iterator
 
+from osprotocol._engine.worker.awaiting_slots import AwaitingSlots
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import loop_s
 from osprotocol._runtime.core.pools.running_steps import RunningStep
@@ -28,9 +29,18 @@ class Jams:
         self._worker = worker
         self.text_by_run: dict[str, str] = {}
         self._since_s: dict[str, float] = {}
+        self._awaiting_slots = AwaitingSlots(worker)
 
     async def check(self) -> bool:
         """Look again, and return whether `text_by_run` has changed."""
+        found = await self._without_room() | await self._awaiting_slots.check(_PATIENCE_S)
+        before, self.text_by_run = self.text_by_run, found
+        if found and not before:
+            logging.getLogger("osprotocol").warning("run %s is stuck: %s", *next(iter(found.items())))
+        return found != before
+
+    async def _without_room(self) -> dict[str, str]:
+        """Return a text for each run that is stuck because this worker is full."""
         worker, now_s = self._worker, loop_s(self._worker.loop)
         filled = self._filled()
         waits = [(step.run_id, one, what) for what, steps in filled for step in steps for one in [*step.awaited][-1:]]
@@ -42,10 +52,7 @@ class Jams:
                 lambda reader: {one for one in overdue if self._is_blocked(reader, one, queued)}
             )
             found = {run: _describe(what) for waiter, one, what in waits if one in blocked for run in (waiter, one)}
-        before, self.text_by_run = self.text_by_run, found
-        if found and not before:
-            logging.getLogger("osprotocol").warning("run %s is stuck: %s", *next(iter(found.items())))
-        return found != before
+        return found
 
     def _filled(self) -> Iterator[tuple[str, list[RunningStep]]]:
         """Yield what waiting steps have filled, with those steps."""

@@ -24,7 +24,15 @@ from osprotocol._services.incidents.survey import Survey
 from osprotocol._services.notifications.recipients import PUSH
 from osprotocol._store.tallies import Counted, Tally, merged
 from osprotocol._text.format import count, duration, listed
-from osprotocol._text.status import failed_try, next_try, split_stuck, with_reason, without_hidden_child
+from osprotocol._text.status import (
+    WHEN_LIMIT_ALLOWS,
+    describe_limited_steps,
+    failed_try,
+    next_try,
+    split_stuck,
+    with_reason,
+    without_hidden_child,
+)
 from osprotocol.errors import _prices
 from osprotocol.protocol._queues import QueueHealth, pauses_in
 
@@ -246,10 +254,12 @@ def _of_lane(lane: QueueHealth, survey: Survey) -> Iterator[Incident]:
             _warning_if(is_stalled),
             f"{name}: {lane.limited:,} runs are waiting behind a limit, "
             f"the oldest for {duration(lane.oldest_limited_ms)}",
-            f"{advice}, or raise the limit", _waiting_runs(lane.workflow),
+            f"{advice}, or raise the limit", _waiting_runs(lane.workflow), describe_limited_steps(lane),
         )  # fmt: skip
     if retries := lane.retrying:
         upcoming = f"{next_try(retries.next_at - survey.at)}; 'osp retry --now -w {lane.workflow}' skips the delay"
+        if lane.limited_steps and retries.next_at <= survey.at:
+            upcoming = f"next try {WHEN_LIMIT_ALLOWS}"
         yield Incident(
             "retrying", name, retries.runs, retries.since,
             _warning_if(timedelta(milliseconds=retries.longest_ms) >= LASTING and not lane.pauses),

@@ -4,13 +4,14 @@
 -- in the order of their workflows.
 -- name: unfinished_groups
 SELECT name, queue, owner, max(key), count(*), count(since), min(since), count(limited), min(limited),
-  count(moving), count(failing) FROM (
+  count(moving), count(failing), count(step_limited), min(step_limited) FROM (
   SELECT workflow || '' AS name, queue, owner, key, format,
     CASE WHEN parent IS NOT NULL THEN (SELECT workflow FROM runs WHERE key = r.parent) END AS above,
     CASE WHEN ready_at IS NOT NULL THEN {ready_since} WHEN due_at <= ? AND owner IS NULL AND pause_at IS NULL THEN due_at END AS since,
     CASE WHEN line IS NOT NULL AND placed_at IS NULL AND wake_at IS NULL AND pause_at IS NULL THEN updated_at END AS limited,
     CASE WHEN status <> 'awaiting' AND pause_at IS NULL THEN 1 END AS moving,
-    CASE WHEN {is_retrying} THEN 1 END AS failing
+    CASE WHEN {is_retrying} THEN 1 END AS failing,
+    CASE WHEN pause_at IS NULL THEN {step_waits_since} END AS step_limited
   FROM runs r WHERE /* indexed */ (ended_at IS NULL)
 ) AS unfinished GROUP BY name, queue, owner, format, above;
 

@@ -7,10 +7,10 @@ from osprotocol._foundation.clock import SystemClock, to_datetime
 from osprotocol._services.incidents.incident import Incident
 from osprotocol._text.format import duration, rough
 from osprotocol._values.redaction import redact_text
-from osprotocol.cli.output import clean, say, short, so_far
+from osprotocol.cli.output import clean, instant, say, short, so_far
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
-from osprotocol.protocol._queues import QueueHealth
+from osprotocol.protocol._queues import LimitedSteps, QueueHealth
 
 _COLUMNS = "WORKFLOW QUEUE READY OLDEST LIMITED EXECUTING RETRYING STOPPED PAUSED WORKERS ENDED/H MEDIAN"
 _DETAIL_CHARACTERS = 600
@@ -24,7 +24,10 @@ async def queues(session: Session) -> None:
 
     async with session.connect() as client:
         found = await engine_of(client).queues()
-    session.write_list(found, _COLUMNS.split(), _row, "no runs or workers yet")
+    if any(lane.limited_steps for lane in found):
+        session.write_list(found, [*_COLUMNS.split(), "STEP-LIMITS"], _row_with_step_limits, "")
+    else:
+        session.write_list(found, _COLUMNS.split(), _row, "no runs or workers yet")
     for one in () if session.json else find_incidents(Survey(to_datetime(SystemClock().now()), found)):
         say(line_of(one))
 
@@ -36,6 +39,15 @@ def _row(one: QueueHealth) -> tuple[object, ...]:
         *(", ".join(pause.kind for pause in one.pauses), len(one.workers)),
         *(one.completed_last_hour + one.failed_last_hour, duration(one.median_ms)),
     )
+
+
+def _row_with_step_limits(lane: QueueHealth) -> tuple[object, ...]:
+    return *_row(lane), ", ".join(map(_limited_steps_text, lane.limited_steps))
+
+
+def _limited_steps_text(waiting: LimitedSteps) -> str:
+    until = "" if waiting.until is None else f" until {instant(waiting.until)}"
+    return f"{waiting.limit}: {waiting.steps:,} ({waiting.reason}{until})"
 
 
 def line_of(incident: Incident) -> str:

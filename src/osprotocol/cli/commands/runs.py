@@ -14,7 +14,8 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation import limits
 from osprotocol._foundation.tasks import cancel_all
 from osprotocol._terminal.display import log_text, own_title, progress_text
-from osprotocol._text.status import error_line, next_try, state_text
+from osprotocol._terminal.text import real_now
+from osprotocol._text.status import error_line, next_try_of, state_text
 from osprotocol._values.large import WHOLE_BYTES
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.live_text import LiveText
@@ -24,7 +25,6 @@ from osprotocol.cli.output import (
     on_terminal,
     say,
     short,
-    so_far,
     to_json,
     when,
     write,
@@ -122,7 +122,7 @@ def _write_runs(session: Session, runs: Sequence[RunSnapshot], *, is_search: boo
         progress = progress_text(run.progress).strip()
         if run.retrying is not None:
             error = short(error_line(run.retrying.error.type, run.retrying.error.message))
-            progress = f"{progress} {error}; {next_try(-so_far(run.retrying.next_at))}".strip()
+            progress = f"{progress} {error}; {next_try_of(run, real_now())}".strip()
         cells = run.id, run.workflow, state_text(run), progress, when(run.created_at)
         return (*cells, *[own_title(run)] * has_titles, *[short(run.excerpt or "", _EXCERPT_CHARACTERS)] * has_excerpts)
 

@@ -8,9 +8,18 @@ from typing import Any, NamedTuple
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.holds import is_about_undo
 from osprotocol._terminal.display import own_title, progress_text
+from osprotocol._terminal.text import real_now
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.outlines import count_activities
-from osprotocol._text.status import awaited, failed_try, note_of, starters_text, state_text
+from osprotocol._text.status import (
+    WHEN_LIMIT_ALLOWS,
+    awaited,
+    failed_try,
+    note_of,
+    starters_text,
+    state_text,
+    try_waits_for_limit,
+)
 from osprotocol.cli.output import (
     clean,
     for_terminal,
@@ -91,13 +100,19 @@ def _state_facts(run: RunSnapshot, *, is_brief: bool) -> dict[str, object]:
         "Starts": instant(run.start_at) if run.start_at else None,
         "Stuck": run.stuck,
         "Retrying": run.retrying and failed_try(run.retrying),
-        "Next try": run.retrying and instant(run.retrying.next_at),
+        "Next try": _next_try_text(run),
         "Damaged": run.damaged,
         "Cancelled by": run.cancelled_by,
         "Reason": run.cancel_reason,
         "Paused": next((wait.prompt or "yes" for wait in run.waiting_on if wait.kind == "paused"), None),
         "Progress": progress_text(run.progress).strip(),
     }
+
+
+def _next_try_text(run: RunSnapshot) -> str | None:
+    if run.retrying is None:
+        return None
+    return WHEN_LIMIT_ALLOWS if try_waits_for_limit(run, real_now()) else instant(run.retrying.next_at)
 
 
 def _other_facts(shown: ShownRun) -> dict[str, object]:
@@ -141,9 +156,10 @@ def _waits_text(run: RunSnapshot, *, is_brief: bool) -> str:
 
 def _wait_text(wait: Waiting) -> str | None:
     """Describe a wait for a message or for a slot. Return None for other waits."""
+    until = f", until {instant(wait.until)}" if wait.until else ""
     if wait.kind == "message":
-        return f"{awaited(wait)}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
-    return awaited(wait) if wait.kind == "place" else None
+        return f"{awaited(wait)}, key {wait.key}{until}"
+    return awaited(wait) + until if wait.kind == "place" else None
 
 
 def _children_text(run: RunSnapshot, steps: Sequence[StepRecord], started: StartedRuns) -> str:

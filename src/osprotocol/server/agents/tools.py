@@ -118,8 +118,9 @@ def is_at_rest(update: Update) -> bool:
 
 
 def _rest_of(update: Update) -> tuple[RunStatus, frozenset[Any]]:
-    """What a run waits for, to be compared."""
-    return update.status, frozenset((one.kind, one.request_id, one.since) for one in update.read().waiting_on)
+    """Return what a run waits for, to be compared. Waits for the limits of steps come and go by themselves."""
+    waits = (wait for wait in update.read().waiting_on if wait.limit is None)
+    return update.status, frozenset((wait.kind, wait.request_id, wait.since) for wait in waits)
 
 
 async def _answer(gateway: Gateway, given: Arguments) -> Any:

@@ -21,7 +21,17 @@ from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
 from osprotocol._text.outlines import STATUS_BY_ACTIVITY
-from osprotocol._text.status import approvals_of, error_line, error_text, note_of, on_expiry, status_words
+from osprotocol._text.status import (
+    approvals_of,
+    error_line,
+    error_text,
+    limit_reason_words,
+    next_try_of,
+    note_of,
+    on_expiry,
+    status_words,
+    try_waits_for_limit,
+)
 from osprotocol._values.redaction import redact
 from osprotocol.errors import OSProtocolError, _prices
 from osprotocol.protocol._queues import pauses_in
@@ -144,6 +154,9 @@ environment.globals.update(
     prices=_prices,
     on_expiry=on_expiry,
     row_detail_of=row_detail_of,
+    limit_reason_words=limit_reason_words,
+    next_try_of=next_try_of,
+    try_waits_for_limit=try_waits_for_limit,
     available_actions=available_actions,
     sentence_of=sentence_of,
     nav=NAVIGATION,

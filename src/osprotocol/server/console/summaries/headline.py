@@ -13,8 +13,9 @@ from osprotocol._text.status import (
     failed_try,
     is_pause,
     is_rolling_back,
+    limit_waits,
     missing_answers,
-    next_try,
+    next_try_of,
     own_pause,
     with_reason,
 )
@@ -53,7 +54,7 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         return Headline(with_reason(f"Cancelled{by}", run.cancel_reason))
     if run.status.is_final:
         return Headline("")  # a failure has its own card, and the timeline shows the duration
-    more = _waiting_sentences(run, requests, now)
+    more = (*_waiting_sentences(run, requests, now), *_limit_sentences(run, now))
     if run.cancelling:
         return _cancelling(run, more, now)
     pause = own_pause(run)
@@ -64,11 +65,12 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
             "Waiting for a pause to end" if is_pause(run.stuck) else "This run is stuck", (run.stuck, *more)
         )
     if run.retrying is not None:
-        failed, upcoming = failed_try(run.retrying), next_try(run.retrying.next_at - now)
+        failed, upcoming = failed_try(run.retrying), next_try_of(run, now)
         return Headline(f"Retrying, {upcoming}", (failed[0].upper() + failed[1:], *more))
     if run.status is RunStatus.PENDING:
         return Headline(_pending(run, now))
-    if run.status is RunStatus.AWAITING:
+    only_waits_for_limit = limit_waits(run) and not timeline.running_steps
+    if run.status is RunStatus.AWAITING or only_waits_for_limit:
         return Headline(more[0], more[1:]) if more else Headline("Waiting for a person")
     return Headline(_working(run, timeline, now), more)
 
@@ -76,7 +78,7 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
 def _cancelling(run: RunSnapshot, more: tuple[str, ...], now: datetime) -> Headline:
     waits = (run.stuck, *more) if run.stuck else more
     if is_rolling_back(run) and run.retrying is not None:
-        waits += (f"Retrying, {next_try(run.retrying.next_at - now)}; {failed_try(run.retrying)}",)
+        waits += (f"Retrying, {next_try_of(run, now)}; {failed_try(run.retrying)}",)
     by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
     return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), waits or ("Its cleanup is running.",))
 
@@ -133,6 +135,16 @@ def _waiting_sentences(run: RunSnapshot, requests: Sequence[Request], now: datet
         runs = count(len({wait.run_id for wait in child_waits}), "child run")
         sentences.append(f"Waiting for {count(len(child_waits), 'answer')} in {runs}, {rough(now - oldest)}")
     return tuple(sentences)
+
+
+def _limit_sentences(run: RunSnapshot, now: datetime) -> list[str]:
+    """Return sentences about the limits that steps wait for."""
+    sentences: list[str] = []
+    for wait in limit_waits(run):
+        sentences.append(f"Waiting for {awaited(wait)}, {rough(now - wait.since)}")
+        if wait.until is not None:
+            sentences.append(f"A step has paused this limit. The pause ends {_time_until(wait.until, now)}.")
+    return sentences
 
 
 def missing(request: Request, now: datetime) -> str:

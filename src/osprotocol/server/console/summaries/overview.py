@@ -119,6 +119,8 @@ def _work_sentences(overview: Overview) -> Iterable[str]:
     else:
         yield f"{workers} {'is' if overview.workers == 1 else 'are'} ready."
     accounted = executing + sum(one.ready + (one.retrying.runs if one.retrying else 0) for one in queues)
+    # Unlike the other runs behind a limit, those whose steps wait are in progress. Each has at least one such step.
+    accounted += sum(min(lane.limited, sum(waiting.steps for waiting in lane.limited_steps)) for lane in queues)
     if overview.working > accounted:
         yield f"{count(overview.working - accounted, 'run is', 'runs are')} waiting for a timer or a child run."
 

@@ -63,11 +63,14 @@ def _detail_of_unfinished(run: RunSnapshot) -> RowDetail:
         return RowDetail("starts", since=run.start_at)
     if run.retrying is not None:
         return RowDetail(cause_in(error_line(run.retrying.error.type, run.retrying.error.message)), is_bad=True)
-    if not run.waiting_on:
-        return RowDetail()
+    return _detail_of_waits(run) if run.waiting_on else RowDetail()
+
+
+def _detail_of_waits(run: RunSnapshot) -> RowDetail:
     requests = [wait for wait in run.waiting_on if wait.kind in _REQUEST_KINDS]
     paused = [wait for wait in run.waiting_on if wait.kind == "paused"]
-    first = min(paused or requests or run.waiting_on, key=lambda wait: wait.since)
+    others = [wait for wait in run.waiting_on if wait.limit is None]  # a limit opens by itself
+    first = min(paused or requests or others or run.waiting_on, key=lambda wait: wait.since)
     more = f" and {count(len(requests) - 1, 'other request')}" if len(requests) > 1 and not paused else ""
     return RowDetail(_wait_text(first) + more, since=first.since, needs_person=bool(requests) and not paused)
 

@@ -69,6 +69,12 @@ class Group:
         return len(self.bars) - len(self.shown)
 
     @property
+    def limited(self) -> Bar | None:
+        """A member that waits for a limit, or else the last that did; None if none did."""
+        waited = [bar for bar in self.bars if bar.limit_waits]
+        return max(reversed(waited), key=lambda bar: bar.is_queued, default=None)
+
+    @property
     def activities(self) -> dict[str, int]:
         """As `counts`, by activity and the most urgent first."""
         return count_activities(bar.activity for bar in self.bars if not bar.is_superseded)

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.positions import group_of, groups_around
 from osprotocol._lifecycle.saga_records import ROLLED_BACK, STARTED
+from osprotocol._lifecycle.step_limits import STEP_QUEUED, STEP_WOKEN
 from osprotocol._lifecycle.undos import Undos
 from osprotocol._text.excerpts import items_in
 from osprotocol._text.outlines import STATUS_BY_ACTIVITY, UNFINISHED, Outline
@@ -20,6 +21,7 @@ from osprotocol.protocol.snapshot import ExecutionProgress
 
 _START_EVENTS = frozenset(("step.started", "step.retrying", "sleep.started", "child.started"))
 _END_EVENTS = frozenset(("step.completed", "step.failed", "sleep.completed", "child.completed"))
+_WAIT_ENDS = frozenset((STEP_WOKEN, STEP_QUEUED, "step.retrying", "step.completed", "step.failed"))
 _FINAL = frozenset(("completed", "failed", "cancelled"))
 _UNFINISHED = ("in-progress", "awaiting", "pending")
 _STATE_BY_OUTCOME = {
@@ -48,6 +50,7 @@ class Bar:
         outcome: ``completed``, ``failed``, ``skipped``, or how a request closed; "" while it is unfinished.
         attempt: the attempt of the run in which it started.
         failures: the failed tries of a step that is retried.
+        limit_waits: the waits of a step's tries, each with the name of the limit and the reason.
         tries: the number of tries so far.
         last_try_at: when the latest try started, if known.
         is_superseded: whether a later attempt of the run repeats it.
@@ -73,6 +76,7 @@ class Bar:
     ended_at: datetime | None = None
     outcome: str = ""
     failures: list[FailedTry] = field(default_factory=list)
+    limit_waits: tuple[Span, ...] = ()
     tries: int = 1
     last_try_at: datetime | None = None
     is_superseded: bool = False
@@ -99,6 +103,18 @@ class Bar:
         return self.kind in ("approval", "input", "attention")
 
     @property
+    def is_queued(self) -> bool:
+        """Whether a try of the step waits for its limit."""
+        return self.ended_at is None and bool(self.limit_waits) and self.limit_waits[-1].ended_at is None
+
+    @property
+    def work_started_at(self) -> datetime | None:
+        """When the work began that follows any wait for a limit; None while the step still waits."""
+        if not self.limit_waits:
+            return self.started_at
+        return self.last_try_at or self.limit_waits[-1].ended_at
+
+    @property
     def url_key(self) -> str:
         """The bar's identifier in URLs. It includes the attempt if a later attempt repeats the key."""
         return f"{self.key}@{self.attempt}" if self.is_superseded else self.key
@@ -112,6 +128,8 @@ class Bar:
             return _STATE_BY_OUTCOME.get(self.outcome, "cancelled")
         if self.kind == "child":
             return UNFINISHED
+        if self.is_queued:
+            return "queued"
         return "waiting" if self.is_request else "running"
 
     @property
@@ -137,11 +155,11 @@ class Bar:
 
 @dataclass(slots=True)
 class Span:
-    """A time interval: an attempt, a pause, or a period in one status.
+    """A time interval: an attempt, a pause, a period in one status, or a step's wait for a limit.
 
     Attributes:
-        name: the attempt's number, who paused the run, or the status.
-        reason: the reason for a pause, or the error that ended an attempt.
+        name: the attempt's number, who paused the run, the status, or the name of the limit.
+        reason: the reason for a pause or a wait, or the error that ended an attempt.
     """
 
     name: str
@@ -193,6 +211,7 @@ class Timeline:
         for event in events:
             if event.number > self.event:
                 self._apply(event)
+                self._follow_limits(event)
                 self._follow_undos(event)
                 self.event = event.number
                 self._rows = None
@@ -283,6 +302,18 @@ class Timeline:
             ):
                 self._apply_operation(event, event.key, data)
 
+    def _follow_limits(self, event: Event | EventHead) -> None:
+        """Begin or end a step's wait for its limit. A step that waits has a bar before its first try."""
+        key = event.key or ""
+        bar = self._current_bars.get(key)
+        if bar is not None and bar.limit_waits and event.type in _WAIT_ENDS:
+            _end_limit_wait(bar, event.at)
+        if event.type == STEP_QUEUED:
+            data = event.data if isinstance(event.data, dict) else {}
+            bar = bar or self._add_bar(key, key, "step", event.name or "step", key, event.at)
+            bar.ended_at, bar.outcome, bar.last_try_at = None, "", None  # its worker may have died during a try
+            bar.limit_waits += (Span(str(data.get("limit", "")), event.at, None, data.get("reason")),)
+
     def _follow_undos(self, event: Event | EventHead) -> None:
         """Add a bar for each skipped undo, and mark the bars of a block that has rolled back."""
         position = event.key or ""
@@ -335,7 +366,8 @@ class Timeline:
     def _apply_retry(self, at: datetime, data: dict[str, Any]) -> None:
         if self.attempts:
             self.attempts[-1].ended_at, self.attempts[-1].reason = at, _error_text(data)
-        self._supersede(at, data)
+        queued = [key for key, bar in self._current_bars.items() if bar.is_queued]  # they leave their queues
+        self._supersede(at, {**data, "forgotten": [*data.get("forgotten", ()), *queued]})
 
     def _supersede(self, at: datetime, data: dict[str, Any]) -> None:
         """End the bars of the operations that a retry executes again."""
@@ -376,6 +408,8 @@ class Timeline:
             bar.progress = None if progress is None else ExecutionProgress(**progress)
             bar.title = step.get("title")
             self.running_steps[key] = bar
+            if bar.is_queued:  # a deploy has removed its limit
+                _end_limit_wait(bar, self._started_at(event, step))
 
     def _abandon_running_steps(self, at: datetime) -> None:
         """Mark the running steps as abandoned: their worker died, or the run ended."""
@@ -417,6 +451,11 @@ class Timeline:
             current_key, request_id, kind, name, event.key, event.at
         )
         bar.event = event.number
+
+
+def _end_limit_wait(bar: Bar, at: datetime) -> None:
+    wait = bar.limit_waits[-1]
+    wait.ended_at = wait.ended_at or at
 
 
 def _error_text(data: dict[str, Any]) -> str:

@@ -135,15 +135,19 @@ class Scale:
         return Piece(left, round(max(right - left, _MIN_WIDTH), 3), style, label, state)
 
 
+def _busy_intervals(bar: Bar, ended_at: datetime) -> list[tuple[datetime, datetime]]:
+    """Return what must not be folded of a bar: the last try and the failures of a step, or else its two ends."""
+    if bar.kind != "step":
+        return [(bar.started_at, bar.started_at), (ended_at, ended_at)]
+    last_try = bar.last_try_at or bar.work_started_at or ended_at, ended_at
+    return [last_try, *((failed.at, failed.at) for failed in bar.failures)]
+
+
 def idle_stretches(timeline: Timeline, start: datetime, end: datetime) -> list[tuple[datetime, datetime]]:
     """Return the longest intervals in which no step ran, in time order; none if the work has enough space anyway."""
     busy: list[tuple[datetime, datetime]] = [(start, start)]
     for bar in timeline.bars:
-        if bar.kind == "step":
-            busy.append((bar.last_try_at or bar.started_at, bar.ended_at or end))
-            busy += [(failed.at, failed.at) for failed in bar.failures]
-        else:
-            busy += [(bar.started_at, bar.started_at), (bar.ended_at or end, bar.ended_at or end)]
+        busy += _busy_intervals(bar, bar.ended_at or end)
     for span in (*timeline.attempts, *timeline.pauses):
         busy += [(span.started_at, span.started_at), (span.ended_at or end, span.ended_at or end)]
     busy.append((end, end))
@@ -212,6 +216,8 @@ def _row(bar: Bar, scale: Scale) -> Row:
     style, state = _style(bar), bar.state
     if bar.kind == "child" and bar.run is not None:
         return Row(bar, _child_pieces(bar, bar.run.started_at, scale))
+    if bar.limit_waits:
+        return Row(bar, _limited_pieces(bar, scale), [scale.at(failed.at) for failed in bar.failures])
     if bar.kind != "step" or not bar.failures:
         return Row(bar, [scale.piece(bar.started_at, bar.ended_at, style, state=state)])
     last = bar.last_try_at or bar.failures[-1].at
@@ -219,6 +225,14 @@ def _row(bar: Bar, scale: Scale) -> Row:
     if bar.last_try_at is not None:
         pieces.append(scale.piece(last, bar.ended_at, style, state=state))
     return Row(bar, pieces, [scale.at(failed.at) for failed in bar.failures])
+
+
+def _limited_pieces(bar: Bar, scale: Scale) -> list[Piece]:
+    """Return a line until the last try of a step that has waited for a limit, and a bar for that try."""
+    began_at = bar.work_started_at
+    if began_at is None or any(failed.at > began_at for failed in bar.failures[-1:]):
+        return [scale.piece(bar.started_at, bar.ended_at, "delay")]
+    return [scale.piece(bar.started_at, began_at, "delay"), scale.piece(began_at, bar.ended_at, "work", "", bar.state)]
 
 
 def _child_pieces(bar: Bar, began_at: datetime | None, scale: Scale) -> list[Piece]:
@@ -234,23 +248,33 @@ def _group_row(group: Group, scale: Scale, until: datetime) -> Row:
     style, stretches = _style(group.bars[0]), _merged_intervals(group.bars, scale.gap, until)
     is_all_queued = style == "child" and all(bar.run and bar.run.started_at is None for bar in group.bars)
     style = "delay" if is_all_queued else style
-    pieces = [scale.piece(started, ended, style, state="completed") for started, ended in stretches]
+    pieces = _limit_line(group.bars, scale, until)
+    pieces += [scale.piece(started, ended, style, state="completed") for started, ended in stretches]
     failed = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
     members = [_row(bar, scale) for bar in group.shown]
     busy_time = sum((ended - started for started, ended in stretches), timedelta(0))
     return Row(group.bars[0], pieces, sorted(failed)[:_MAX_FAILURE_TICKS], group, members, busy_time)
 
 
+def _limit_line(bars: Sequence[Bar], scale: Scale, until: datetime) -> list[Piece]:
+    """Return a line from the first wait for a limit to the end of the last; none if no bar has waited."""
+    limited = [bar for bar in bars if bar.limit_waits]
+    if not limited:
+        return []
+    waited_until = max(bar.work_started_at or bar.ended_at or until for bar in limited)
+    return [scale.piece(limited[0].started_at, waited_until, "delay")]
+
+
 def _merged_intervals(bars: Sequence[Bar], gap: timedelta, until: datetime) -> list[tuple[datetime, datetime]]:
-    """Return the intervals that the bars cover, merged across gaps that are too small to see."""
+    """Return the intervals in which the bars worked, merged across gaps that are too small to see."""
     merged: list[tuple[datetime, datetime]] = []
-    for bar in bars:
-        ended = bar.ended_at or until
-        if merged and bar.started_at - merged[-1][1] <= gap:
+    worked = [(started, bar.ended_at or until) for bar in bars if (started := bar.work_started_at) is not None]
+    for started, ended in sorted(worked):
+        if merged and started - merged[-1][1] <= gap:
             if ended > merged[-1][1]:
                 merged[-1] = merged[-1][0], ended
         else:
-            merged.append((bar.started_at, ended))
+            merged.append((started, ended))
     return merged
 
 
