@@ -4,8 +4,8 @@ Several processes share one file in one thread. Which of them goes on, when time
 stopped or has a wrong clock, and what people do, follows from the number of the case. What a number does changes with
 the story; so each bug that was found here has a plain test of its scenario as well, in tests/engine.
 
-Of every 400 cases, the first 300 put a few features under many faults, and the others are crossings: they draw from
-every feature, and count which pairs of them met.
+Of every 400 cases, the first 300 put a few features under many faults, the last 100 of them with limits on steps. The
+others are crossings: they draw from every feature, and count which pairs of them met.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from tests.lab.sim.crossings.story import Crossing
 from tests.lab.sim.story import Story
 
 _STORIES, _CROSSINGS = 300, 100
+_FIRST_WITH_STEP_LIMITS = 200
 _BLOCK = _STORIES + _CROSSINGS
 _MOST_EXTRA = 40
 _coverage = Coverage(FEATURES)
@@ -33,7 +34,7 @@ def case_of_crossing(number: int) -> int:
 def _story_of(number: int) -> Story | Crossing:
     block, place = divmod(number, _BLOCK)
     if place < _STORIES:
-        return Story(f"simulation {block * _STORIES + place}")
+        return Story(f"simulation {block * _STORIES + place}", has_step_limits=place >= _FIRST_WITH_STEP_LIMITS)
     crossing = block * _CROSSINGS + place - _STORIES
     return Crossing(f"crossing {crossing}", features_of(crossing))
 

@@ -11,6 +11,7 @@ from tests.lab.bugs.running import BUGS as _RUNNING
 from tests.lab.bugs.sagas import BUGS as _SAGAS
 from tests.lab.bugs.serving import BUGS as _SERVING
 from tests.lab.bugs.shape import Bug, Cases, Node
+from tests.lab.bugs.step_limits import BUGS as _STEP_LIMITS
 from tests.lab.bugs.storing import BUGS as _STORING
 
 BUGS: tuple[Bug, ...] = (
@@ -23,6 +24,7 @@ BUGS: tuple[Bug, ...] = (
     *_CROSSINGS,
     *_INTEGRATIONS,
     *_SAGAS,
+    *_STEP_LIMITS,
 )
 
 __all__ = ["BUGS", "Bug", "Cases", "Node"]

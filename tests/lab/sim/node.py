@@ -27,6 +27,7 @@ class Node:
     Attributes:
         held_us: until when it does nothing: stopped by the system, or at work in one piece.
         stopped_us: until when the system last stopped it.
+        troubled_us: until when it was last stopped, or had to repeat a failed commit.
         skew_us: how far its wall clock is from the true time; `furthest_us` how far it ever was.
     """
 
@@ -38,6 +39,7 @@ class Node:
         self.was_evicted = False
         self.held_us = 0
         self.stopped_us = 0
+        self.troubled_us = 0
         self.skew_us = self.furthest_us = world.skew_us
         self.commits = 0
         self.queues: frozenset[str] | None = None
@@ -75,7 +77,12 @@ class Node:
     def stop(self, us: int) -> None:
         """It is stopped by the system for so long, in the middle of whatever it does."""
         self.hold(us)
-        self.stopped_us = self.held_us
+        self.stopped_us = self.troubled_us = self.held_us
+
+    @property
+    def is_member(self) -> bool:
+        """Whether the others have to reckon with what it executes."""
+        return not (self.is_dead or self.was_evicted)
 
     @property
     def can_run(self) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from osprotocol import (
@@ -19,27 +21,60 @@ from osprotocol import (
 )
 from osprotocol.errors import InputExpiredError
 from tests.lab.sim.account import Account
+from tests.lab.sim.step_limits import Call, Meter, Quota, draw_quotas
 
 Op = list[Any]
 PEOPLE = ("ann", "bob", "cleo", "dora")
 
+
+class Steps:
+    """The steps of a world, which may have limits."""
+
+    def __init__(self, meter: Meter, chance: random.Random | None) -> None:
+        plain = {"sim.act": act, "sim.once": act_once, "sim.thread": act_in_thread, "sim.reach": reach}
+        self._meter = meter
+        self.quota_by_name: dict[str, Quota] = {} if chance is None else draw_quotas(chance, plain)
+        self.by_name: dict[str, Any] = dict(plain)
+        for name, quota in self.quota_by_name.items():
+            self.by_name[name] = self.by_name[name].with_options(limit=quota.as_limit(name))
+
+    @contextmanager
+    def metered(self, label: str) -> Iterator[Call | None]:
+        """Show the current step to the meter, if it has a limit."""
+        quota = self.quota_by_name.get(current_step().name)
+        if quota is None:
+            yield None
+            return
+        call = self._meter.begins(quota, label)
+        try:
+            yield call
+        finally:
+            call.until_us = call.node.world.now_us
+
+
 _account: list[Account] = []
+_steps: list[Steps] = []
 
 
-def set_account(account: Account) -> None:
-    """Whose world the steps have their effects in."""
-    _account[:] = [account]
+def set_world(account: Account, steps: Steps) -> None:
+    """Say which steps the workflows call, and in whose world those have their effects."""
+    _account[:], _steps[:] = [account], [steps]
+
+
+def _step(name: str) -> Any:
+    return _steps[0].by_name[name]
 
 
 async def _act(label: str, ms: int, failures: int, *, once: bool = False, tries: int = 0) -> str:
     account, current = _account[0], current_step()
     node, epoch = account.world.turning, getattr(current, "run").epoch  # noqa: B009 - it is none of a user's
     account.begins(current.idempotency_key, label, current.attempt, epoch=epoch, once=once)
-    if ms:
-        await asyncio.sleep(ms / 1_000)
+    with _steps[0].metered(label) as call:
+        if ms:
+            await asyncio.sleep(ms / 1_000)
     if (tries or current.attempt) <= failures:
         account.ends(current.idempotency_key, node)
-        raise ConnectionError(label)
+        raise call.refusal() if call is not None and not tries else ConnectionError(label)
     account.ends(current.idempotency_key, node, epoch=epoch)
     return f"did {label}"
 
@@ -61,7 +96,8 @@ def act_in_thread(label: str) -> str:
     """Does something in a thread."""
     account, current = _account[0], current_step()
     account.begins(current.idempotency_key, label, current.attempt)
-    account.ends(current.idempotency_key, account.world.turning)
+    with _steps[0].metered(label):
+        account.ends(current.idempotency_key, account.world.turning)
     return f"did {label}"
 
 
@@ -93,7 +129,7 @@ async def reach(label: str) -> str:
 async def stubborn(ctx: Context, ops: list[Op]) -> list[Any]:
     """The same, between a map of which some items fail at first and the error that says so."""
     labels = [f"{ctx.id} {failures}" for failures in (0, 1, 2)]
-    outcomes = await ctx.map(reach, labels, return_exceptions=True)
+    outcomes = await ctx.map(_step("sim.reach"), labels, return_exceptions=True)
     done = await _run(ctx, ops)
     if any(isinstance(one, Exception) for one in outcomes):
         raise ConnectionError("some could not be reached")
@@ -133,12 +169,8 @@ async def _run(ctx: Context, ops: list[Op]) -> list[Any]:
 
 async def _one(ctx: Context, op: Op) -> Any:
     kind, *told = op
-    if kind == "act":
-        return await ctx.step(act, *told)
-    if kind == "once":
-        return await ctx.step(act_once, *told)
-    if kind == "thread":
-        return await ctx.step(act_in_thread, *told)
+    if kind in ("act", "once", "thread"):
+        return await ctx.step(_step(f"sim.{kind}"), *told)
     if kind == "sleep":
         await ctx.sleep(told[0] / 1_000)
         return "slept"
@@ -171,7 +203,7 @@ async def _one(ctx: Context, op: Op) -> Any:
     try:
         return await _run(ctx, told[0])
     finally:
-        await ctx.step(act, "cleanup", told[1], 0)
+        await ctx.step(_step("sim.act"), "cleanup", told[1], 0)
 
 
 def _seconds(milliseconds: int | None) -> float | None:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from typing import Any
 
 from osprotocol.errors import EngineError, OSProtocolError
-from tests.crash.checks import problems_in
 from tests.lab.harness import Violation
 from tests.lab.sim.account import Account
 from tests.lab.sim.automation import crowded_starts, keep_schedule, news_in, send_news, wrong_ticks
@@ -16,6 +16,7 @@ from tests.lab.sim.node import Node
 from tests.lab.sim.people import Desk
 from tests.lab.sim.program import (
     PEOPLE,
+    Steps,
     alone,
     careful,
     chapters,
@@ -23,11 +24,12 @@ from tests.lab.sim.program import (
     fits,
     make,
     program,
-    set_account,
+    set_world,
     stubborn,
     timed,
 )
-from tests.lab.sim.watching import Watcher, early_timers, late_votes, wrong_counts
+from tests.lab.sim.step_limits import Meter, declaring
+from tests.lab.sim.watching import Watcher, early_timers, late_votes, problems_of, wrong_counts
 from tests.lab.sim.world import World
 
 _CHAOS_US = 2_000_000
@@ -47,9 +49,10 @@ class Story:
 
     Args:
         seed: everything follows from it.
+        has_step_limits: most steps have a limit, and pause it when they fail.
     """
 
-    def __init__(self, seed: str) -> None:
+    def __init__(self, seed: str, *, has_step_limits: bool = False) -> None:
         self.world = World(seed)
         self.account = Account(self.world)
         self.known: dict[str, str] = {}
@@ -58,7 +61,11 @@ class Story:
         self._has_chapters = seed[-1] in "13579"
         self._freezes = self.world.chance.choice((0, 0, 0.05, 0.2))
         self.account.on_effect = self._on_effect
-        set_account(self.account)
+        self._meter = Meter(self.world)
+        steps = Steps(self._meter, self.world.chance if has_step_limits else None)
+        set_world(self.account, steps)
+        self._patches = ExitStack()
+        self._patches.enter_context(declaring(lambda: steps.quota_by_name))
 
     # ------------------------------------------------------------------ the plot
 
@@ -313,6 +320,7 @@ class Story:
         else:
             # What is still on its way to those who wait.
             world.run(lambda: False, turns=80, us=60_000)
+            self._meter.check_nothing_is_left()
 
     def _agree_on_the_time(self, skew_us: int) -> None:
         """Somebody sets all clocks to the same, so late that nothing is due in an hour that only one saw."""
@@ -329,7 +337,7 @@ class Story:
         world = self.world
         wrong = [*world.problems]
         if not wrong:
-            wrong += problems_in(world.reader) + late_votes(world) + early_timers(world) + wrong_counts(world)
+            wrong += problems_of(world) + late_votes(world) + early_timers(world) + wrong_counts(world)
             wrong += self.account.repeated() + wrong_ticks(world) + crowded_starts(world)
             wrong += self._untrue()
         if wrong:
@@ -396,4 +404,5 @@ class Story:
 
     def end(self) -> None:
         """Let go of the world."""
-        self.world.end()
+        with self._patches:
+            self.world.end()

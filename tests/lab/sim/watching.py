@@ -39,7 +39,18 @@ JOIN journal begun ON begun.run = j.run AND begun.number = (
   WHERE known.run = j.run AND known.position = j.position AND known.type = 'sleep.started' AND known.number < j.number)
 WHERE j.type = 'sleep.completed' AND j.at < json_extract(begun.value, '$.until')
 """
+_QUEUED_STEPS = """
+SELECT r.id FROM runs r JOIN step_waits w ON w.run = r.key JOIN step_limits l ON l.line = w.line
+WHERE w.reserved_until IS NULL AND (l.due_at IS NOT NULL OR l.line IN (SELECT line FROM step_slots))
+"""
 _LOOK_EVERY = 40
+
+
+def problems_of(world: World) -> list[str]:
+    """Return what is wrong in the file. A run may also wait in the queue of a step, for a timer or another's slot."""
+    problems = problems_in(world.reader)
+    queued = tuple(f"run {run_id} " for (run_id,) in world.rows(_QUEUED_STEPS)) if problems else ()
+    return [problem for problem in problems if not (problem.startswith(queued) and "waits for nothing" in problem)]
 
 
 class Watcher:
@@ -93,7 +104,7 @@ class Watcher:
 
     def look(self) -> None:
         """The file as it is now."""
-        for problem in problems_in(self._world.reader):
+        for problem in problems_of(self._world):
             self._world.wrong(problem)
 
 

@@ -26,6 +26,9 @@ from tests.lab.sim.node import Node
 _MOST_AT_ONCE = 8
 
 _COLLECT_EVERY = 64
+_MOST_TURNS_AT_AN_INSTANT = 2_000
+_REPEATED_WITHIN_US = 300_000
+"""How long a process may wait before it repeats a commit that has failed."""
 
 _numbers = itertools.count(1)
 
@@ -70,6 +73,7 @@ class World:
         self.faults: dict[int, str] = {}
         self.on_commit: Callable[[Node, CommitBatch], None] = lambda node, group: None
         self.on_turn: Callable[[Node], None] = lambda node: None
+        self._instant = START_US, 0
         self._agenda: list[tuple[int, int, Callable[[], None]]] = []
         self._order = itertools.count()
         self._deferred: list[Any] = []
@@ -131,6 +135,7 @@ class World:
             if node.engine is None and fault.startswith("die"):
                 return None
             self.mark(f"commit: {fault}")
+            node.troubled_us = max(node.troubled_us, self.now_us + _REPEATED_WITHIN_US)
         return fault
 
     # ------------------------------------------------------------------ what happens
@@ -187,6 +192,7 @@ class World:
                     ready.append(node)
         if not ready:
             return self._pass_time()
+        self._count_busy_time()
         node = self._choose(ready)
         self.turns += 1
         self.turning = node
@@ -195,6 +201,15 @@ class World:
         self.turning = None
         self._close_dead()
         return True
+
+    def _count_busy_time(self) -> None:
+        """Let time pass for a loop that polls until a thread has finished. One that never ends runs out of turns."""
+        instant_us, first_turn = self._instant
+        if instant_us != self.now_us:
+            self._instant = self.now_us, self.turns
+        elif self.turns - first_turn > _MOST_TURNS_AT_AN_INSTANT:
+            self.mark("a loop polled")
+            self.now_us += 10_000
 
     def _choose(self, ready: list[Node]) -> Node:
         if len(ready) == 1:

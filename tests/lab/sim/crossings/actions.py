@@ -14,6 +14,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol.errors import InputExpiredError, InvalidOptionError, InvalidTransitionError
 from tests.lab.sim.crossings import rules, undos
 from tests.lab.sim.crossings.blocks import Blocks
+from tests.lab.sim.crossings.limited_steps import CROWD
 from tests.lab.sim.crossings.office import SLOW_WORK, Office
 from tests.lab.sim.crossings.operations import Work, argument_of, draw_work, request_options
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS
@@ -126,6 +127,22 @@ async def _cancel_at_end_of_block(office: Office) -> None:
     elapsed_ms = (office.world.now_us - run.seen["saga.started"]) / 1_000
     await office.nap(92 - elapsed_ms, 102 - elapsed_ms)
     await execution.cancel("enough", by="olaf")
+
+
+async def _crowd_limit(office: Office) -> None:
+    """Start runs whose threads outlast their timeouts, and others that are cancelled with little time for cleanup."""
+    for _ in range(3):
+        work = _plain_step(office, step="timed_thread", ms=3 * STEP_TIMEOUT_MS, hangs=True, is_deaf=True)
+        await office.start("sim.part", [work | {"is_free": True}], {}, [CROWD])
+        office.spawn(_cancel_in_crowd(office))
+
+
+async def _cancel_in_crowd(office: Office) -> None:
+    work = _plain_step(office, ms=350, unlock_ms=5)
+    outermost = office.chance.choice((work, Blocks(office.chance, 0).enclosing([work]))) | {"is_free": True}
+    run = await office.start("sim.part", [outermost], {"cancel": Cancel(graceful_timeout_ms=200)}, [CROWD])
+    await office.find(lambda: [run] if run.begun[work["label"]] else [])
+    await (await office.handle(run)).cancel("enough", by="olaf")
 
 
 async def start_with_bug(office: Office) -> Run:
@@ -409,4 +426,5 @@ ACTIONS: dict[str, Callable[[Office], Awaitable[None]]] = {
     "event.outage": _provoke_outage,
     SLOW_WORK: _provoke_slow_work,
     "event.cancel_at_end": _cancel_at_end_of_block,
+    CROWD: _crowd_limit,
 }

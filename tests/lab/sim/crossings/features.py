@@ -5,6 +5,7 @@
 | option of a workflow or task | `options.py` | a worker picks the run up |
 | option of a start | `options.py` | the start has created the run |
 | option of a step, `current_step` | `options.py`, `release.py` | a try of the step begins |
+| limit of a step or task | `limited_steps.py` | a try of the step begins |
 | operation of `ctx`, and its options | `operations.py`, `blocks.py` | the run's code calls it |
 | action | `actions.py`, `office.py` | the engine has accepted it for the run |
 | event | `story.py` | it strikes the run's worker or database before the run's end |
@@ -16,6 +17,7 @@ import random
 
 from tests.lab.sim.crossings.actions import ACTIONS
 from tests.lab.sim.crossings.blocks import SAGA
+from tests.lab.sim.crossings.limited_steps import CHANGE, CROWD, OF_STEP, OF_TASK, PAUSE
 from tests.lab.sim.crossings.office import SLOW_WORK
 from tests.lab.sim.crossings.operations import FINALLY, KINDS, UNREAD
 from tests.lab.sim.crossings.options import OPTIONS
@@ -53,12 +55,20 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     UNREAD: ("ctx.wait_for_approval",),
     SLOW_WORK: (WATCHFUL,),  # only then do threads take virtual time
     "event.fix": (),
+    OF_STEP: (),
+    OF_TASK: (),
+    PAUSE: (OF_STEP, OF_TASK),
+    CROWD: (OF_STEP,),
+    CHANGE: ("event.deploy",),
 }
 """Each feature, with those of which it needs one in order to happen."""
 FEATURES = (*_NEEDS, SAGA)
 """Every pair of them can meet: options that exclude each other do so only within one step or operation."""
 MISHAPS = (UNREAD, "event.outage", SLOW_WORK, "event.fix", "event.cancel_at_end")
 """A world draws these last, so that it is otherwise the same with and without them."""
+STEP_LIMITS = (OF_STEP, OF_TASK, PAUSE, CROWD, CHANGE)
+"""It draws these later still."""
+ORDINARY = tuple(feature for feature in FEATURES if feature not in (*MISHAPS, *STEP_LIMITS))
 
 _REAL = "virtual time cannot hold it; tests/processes/test_pairs.py has it"
 EXCUSES = {
@@ -94,18 +104,26 @@ def features_of(number: int) -> frozenset[str]:
     """Return the features that a world may use. They follow from its number alone, whatever the product does."""
     chance = random.Random(f"features {number}")
     share = _SHARES[number % len(_SHARES)]
-    ordinary = (feature for feature in _NEEDS if feature not in MISHAPS)
+    ordinary = (feature for feature in ORDINARY if feature != SAGA)
     drawn = [feature for feature in ordinary if feature in _ALWAYS or chance.random() < share]
     if number % len(_SHARES) == 0:
         drawn += _THEMES[number // len(_SHARES) % len(_THEMES)]
     features = with_needs(drawn, chance)
     has_sagas = chance.random() < share / 2  # they also have worlds of their own, in `rollbacks.py`
-    return with_mishaps(features | {SAGA} if has_sagas else features, chance, share / 2)
+    features = with_mishaps(features | {SAGA} if has_sagas else features, chance, share / 2)
+    return with_step_limits(features, chance, share / 2)
 
 
 def with_mishaps(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
     """Return these features, and about that share of the `MISHAPS`."""
     return features | with_needs([mishap for mishap in MISHAPS if chance.random() < share], chance)
+
+
+def with_step_limits(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
+    """Return these features, in about that share of the worlds with most of the `STEP_LIMITS`."""
+    if chance.random() >= share:
+        return features
+    return features | with_needs([feature for feature in STEP_LIMITS if chance.random() < 0.8], chance)
 
 
 def with_needs(features: list[str], chance: random.Random) -> frozenset[str]:

@@ -10,12 +10,12 @@ from functools import partial
 from typing import Any
 
 from osprotocol._store.interface import CommitBatch
-from tests.crash.checks import problems_in
-from tests.lab.sim.crossings import rules, undos
+from tests.lab.sim.crossings import limited_steps, rules, undos
 from tests.lab.sim.crossings.pairs import Meetings
 from tests.lab.sim.crossings.runs import Books, Run, follow
 from tests.lab.sim.node import Node
-from tests.lab.sim.watching import Watcher
+from tests.lab.sim.step_limits import Meter
+from tests.lab.sim.watching import Watcher, problems_of
 from tests.lab.sim.world import World
 
 _WAITS_FOR_RATE = """
@@ -48,6 +48,7 @@ class Ledger(Watcher):
         self.world = world
         self.slots = slots
         self.books = Books()
+        self.meter = Meter(world)
         self.meetings = Meetings()
         self.note = self.meetings.note
         self.definitions: dict[str, tuple[dict[str, Any], list[str]]] = {}
@@ -141,6 +142,8 @@ class Ledger(Watcher):
                     self.world.mark(f"attention: {asked.reason}")
                 self.report(rules.wrong_event(self, run, event, data, asked), undos.wrong_event(self, run, event))
                 self.report(undos.wrong_end(self, run, event))
+                self.report(limited_steps.cut_off_while_queued(self, run, event, data, asked))
+                limited_steps.follow_queue(self, run, event, data)
                 undos.enter_event(self, run, event, data, asked)
                 if event.type == "run.retrying":
                     run.tried.clear()
@@ -158,7 +161,7 @@ class Ledger(Watcher):
 
     def look(self) -> None:
         """Look at the file. The plain checks of it know no expiry, paused queues or children under a rate limit."""
-        problems = problems_in(self.world.reader)
+        problems = problems_of(self.world)
         held = [run for run in self.unfinished() if problems and run.line and self._has_reason_to_wait(run)]
         explained = tuple(f"run {run.id} (pending) waits for nothing" for run in held)
         self.report(*(problem for problem in problems if not problem.startswith(explained)))
@@ -179,5 +182,6 @@ class Ledger(Watcher):
         self.books, self.lost, self.touched = self._backup, set(self._since_backup), set()
         self.lost_requests = {asked.id for run in self.unfinished() for asked in run.open_requests}
         self.meetings.forget_members()
+        self.meter.forget()
         for (key,) in self.world.rows("SELECT key FROM runs"):
             self.forget(key)

@@ -11,9 +11,12 @@ from typing import Any
 from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
 from osprotocol.errors import TerminalError
 from tests.lab.sim.crossings.ledger import Ledger
+from tests.lab.sim.crossings.limited_steps import OF_STEP, OF_TASK, PAUSE, draw_releases
 from tests.lab.sim.crossings.operations import Chapter, Work
 from tests.lab.sim.crossings.options import STEP_TIMEOUT_MS, Draw
-from tests.lab.sim.crossings.rules import DECLINED, FIXED, STOPPED, TASKS
+from tests.lab.sim.crossings.rules import DECLINED, FIXED, OUTAGE, STOPPED, TASKS
+from tests.lab.sim.node import Node
+from tests.lab.sim.step_limits import Call, Quota
 from tests.lab.sim.threads import SteppedThread
 
 ROOTS = ("sim.order", "sim.letter")
@@ -39,13 +42,16 @@ class Code:
     """Defines and registers the code of a world.
 
     Attributes:
-        steps: by name. `retried`, `once` and `thread` have drawn options.
+        steps: by name, without their limits. `retried`, `once` and `thread` have drawn options.
+        release_by_node: the number of the release that each process has.
         tenant: the label that the start hook gives.
     """
 
     def __init__(self, ledger: Ledger, draw: Draw) -> None:
         self._ledger, self._draw, self._world = ledger, draw, ledger.world
         self._releases: dict[int, dict[str, Workflow[..., Any]]] = {}
+        self._steps_by_release: dict[int, dict[str, Any]] = {}
+        self.release_by_node: dict[Node, int] = {}
         self._blocks = 2 * (BUSY_LOOP in draw.features)
         self.tenant = "a"
         self.steps = {"plain": step(name="plain")(self._function({}, [], is_async=True))}
@@ -65,6 +71,7 @@ class Code:
             on_start(lambda started: {"tenant": self.tenant})
         if "hook.around_step" in draw.features:
             around_step(self._around)
+        self._quotas = draw_releases(draw, self.steps)
 
     def _one_of_two(self) -> str:
         return self._draw.chance.choice(("at_most_once", "retry"))
@@ -84,18 +91,30 @@ class Code:
         """Return the workflows and tasks of a release by name. Releases differ in an argument of the first step."""
         if number not in self._releases:
             found = self._releases[number] = {}
+            limits = {name: quota.as_limit(name) for name, quota in self._quotas[number % FIXED].items()}
+            self._steps_by_release[number] = {
+                name: plain.with_options(limit=limits[name]) if name in limits else plain
+                for name, plain in self.steps.items()
+            }
             for name, (options, _) in self._ledger.definitions.items():
                 given = {**options, "version": str(number % FIXED + 1)} if "version" in options else options
                 if name in TASKS:
-                    found[name] = task(name=name, **given)(self._function(options, [], is_async=name == TASKS[0]))
+                    function = self._function(options, [], is_async=name == TASKS[0])
+                    found[name] = task(name=name, step_limit=limits.get(name), **given)(function)
                 else:
                     found[name] = workflow(name=name, **given)(self._body(number))
                 found[name].code = found[name]._edition = str(number + 1)  # as the digest of an edited source file
         return self._releases[number]
 
+    def quotas_here(self) -> dict[str, Quota]:
+        """Return the quotas of the process whose turn it is, by the name of the step or task."""
+        assert self._world.turning is not None
+        return self._quotas[self.release_by_node[self._world.turning] % FIXED]
+
     def _body(self, number: int) -> Any:
         async def body(ctx: Context, work: Any = None, items: Any = None, chapter: int = 0) -> Any:
-            await Chapter(ctx, self._ledger, self.steps, self._releases[number], items, chapter).run(work or [], number)
+            steps, workflows = self._steps_by_release[number], self._releases[number]
+            await Chapter(ctx, self._ledger, steps, workflows, items, chapter).run(work or [], number)
 
         return body
 
@@ -127,6 +146,7 @@ class Code:
         assert node is not None
         effect = ledger.begins(*where, work, current.idempotency_key, once=once)
         run = ledger.books.runs[current.run_id]
+        call = self._show_to_meter(work)
         ledger.in_time.discard(where)
         ledger.note(current.run_id, *features)
         for feature, use in IN_STEPS.items():
@@ -146,7 +166,7 @@ class Code:
             ledger.tries[label] += 1
             if ledger.tries[label] <= work.get("failures", 0):
                 run.in_doubt.discard(label)
-                raise (TerminalError if label.startswith(DECLINED) else ConnectionError)(label)
+                raise self._failure(label, call)
             if "hangs" not in work and node.wall_us - current.started_at < STEP_TIMEOUT_MS * 1_000:
                 ledger.in_time.add(where)
             if in_thread and self._blocks:
@@ -159,6 +179,25 @@ class Code:
             yield end
         finally:
             effect.until_us = world.now_us + linger_ms * 1_000
+            if call is not None:
+                call.until_us = effect.until_us
+
+    def _show_to_meter(self, work: Work) -> Call | None:
+        """Show the current step to the meter, if its release gives it a limit. An undo has that of its step."""
+        current = current_step()
+        name = work["step"] if work["label"].startswith("undo-") else current.name
+        if (quota := self.quotas_here().get(name)) is None:
+            return None
+        self._ledger.note(current.run_id, OF_TASK if name in TASKS else OF_STEP)
+        return self._ledger.meter.begins(quota, work)
+
+    def _failure(self, label: str, call: Call | None) -> Exception:
+        """Return the error of a try. Some rules know outages and cleanups by the label in its message."""
+        needs_label = OUTAGE in label or label == "refund"
+        if call is None or needs_label or PAUSE not in self._draw.features:
+            return (TerminalError if label.startswith(DECLINED) else ConnectionError)(label)
+        self._ledger.note(current_step().run_id, PAUSE)
+        return call.refusal()
 
     def _is_told_to_stop(self, within_ms: int, *, is_deaf: bool) -> bool:
         """Work for so long in a thread, or until the stop signal is set. A deaf step never looks at that."""

@@ -37,7 +37,7 @@ DECLINED = f"{OUTAGE}declined-"
 """The same, but the first of these failures is terminal."""
 _EXPECTED_ERRORS = {
     *("ConnectionError", "StepFailedError", "StepTimedOutError", "PartialFailureError"),
-    *("ChildFailedError", "RunTimedOutError"),
+    *("ChildFailedError", "RunTimedOutError", "RetryLater"),
 }
 _STREAMING = "SELECT run FROM kept_parts UNION SELECT run FROM parts WHERE event IS NOT NULL"
 _JOURNAL = "SELECT number, type, position, name FROM journal WHERE run = ? ORDER BY number"

@@ -98,6 +98,7 @@ class Run:
         failed_before_cancel: the labels of those whose last try had failed before any cancel.
         in_doubt: the labels of the effects that began, and did not raise an error of their own.
         cleanups: the labels of the cleanup steps that its code has reached in this chapter and attempt.
+        queued: the names of its steps that wait for their turn under a limit, by position.
         inputs: the arguments of each chapter.
         is_under_way: its first commit is over, so no further event is a copy from its source.
         has_left: its code has returned, raised or ended a chapter, so that a cancel finds no `try` block open.
@@ -135,6 +136,7 @@ class Run:
     failed_before_cancel: set[str] = field(default_factory=set)
     in_doubt: set[str] = field(default_factory=set)
     cleanups: set[str] = field(default_factory=set)
+    queued: dict[str | None, str | None] = field(default_factory=dict)
     inputs: list[dict[str, Any]] = field(default_factory=list)
     requests: dict[str, Asked] = field(default_factory=dict)
     sagas: Sagas = field(default_factory=Sagas)
@@ -236,6 +238,8 @@ def follow(run: Run, event: Event, data: Any, now_us: int) -> Asked | None:
         case "run.offered" if run.is_under_way:
             run.has_left = False
             run.cleanups.clear()
+        case "record.accepted" if event.name == "osprotocol crash":  # a retry knows it as a crash of this code
+            run.lost_codes.add(run.code)
         case "step.failed":
             _follow_failure(run, data)
         case "step.retrying":

@@ -16,12 +16,14 @@ from tests.lab.sim.crossings import rules, undos
 from tests.lab.sim.crossings.actions import ACTIONS, start_with_bug
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
 from tests.lab.sim.crossings.ledger import Ledger
+from tests.lab.sim.crossings.limited_steps import CHANGE
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
 from tests.lab.sim.crossings.options import CALLBACKS, QUEUES, Draw
 from tests.lab.sim.crossings.release import ROOTS, WATCHFUL, Code
 from tests.lab.sim.disk import the_disk
 from tests.lab.sim.node import Node
+from tests.lab.sim.step_limits import declaring
 from tests.lab.sim.watching import early_timers, late_votes
 from tests.lab.sim.world import World
 
@@ -59,7 +61,6 @@ class Crossing:
         self._patches = ExitStack()
         self._release = 0
         self._is_fixed = False
-        self._release_by_node: dict[Node, int] = {}
         self._workers = world.chance.choice((1, 1, 2))
         self._office: Office | None = None
         self._jobs: list[_Job] = []
@@ -76,6 +77,7 @@ class Crossing:
             mock.patch("osprotocol._runtime.core.pools.threads.step_threads", partial(min, _THREADS))
         )
         self._code = Code(self.ledger, self._draw)
+        self._patches.enter_context(declaring(self._code.quotas_here))
         world.on_commit, world.on_turn = self.ledger.committed, self._load_code
         the_disk().on_copy = self.ledger.back_up
         self._plan_starts()
@@ -87,7 +89,7 @@ class Crossing:
     # ------------------------------------------------------------------ processes
 
     def _load_code(self, node: Node) -> None:
-        known_workflows().update(self._code.release(self._release_by_node[node]))
+        known_workflows().update(self._code.release(self._code.release_by_node[node]))
 
     def _living(self) -> list[Node]:
         return [one for one in self.world.nodes if one.worker and not one.is_dead and one not in self.ledger.stopping]
@@ -97,7 +99,7 @@ class Crossing:
         node = self.world.new_node(worker=worker, linger_ms=linger_ms, concurrency=concurrency)
         node.loop.has_stepped_threads = WATCHFUL in self._draw.features
         node.queues = frozenset(QUEUES)
-        self._release_by_node[node] = self._release + rules.FIXED * self._is_fixed
+        self._code.release_by_node[node] = self._release + rules.FIXED * self._is_fixed
 
         async def connect() -> None:
             try:
@@ -212,6 +214,8 @@ class Crossing:
             if feature in self._draw.features:
                 self._release = release
                 self._strike(feature)
+                if CHANGE in self._draw.features:
+                    self._strike(CHANGE)
                 for node in self._living():
                     self._stop(node)
                     await office.nap(0, 200)
@@ -282,6 +286,8 @@ class Crossing:
             ]
             world.wrong(f"runs do not come to an end with a live worker and people who answer: {left}")
         world.run(lambda: False, turns=_TURNS, us=200_000)
+        if not world.problems:
+            self.ledger.meter.check_nothing_is_left()
 
     def check(self) -> None:
         """Check what has to be true when everything is over.
