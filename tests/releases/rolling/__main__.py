@@ -29,6 +29,8 @@ async def main(url):
                     await run.result
                 case ["prune"]:
                     await client.prune(older_than=timedelta(0))
+                case ["evict", worker_id]:
+                    await client.evict(worker_id)
                 case ["force", run_id]:
                     await (await client.get(run_id)).cancel(graceful=False)
                 case [verb, run_id, *arguments]:

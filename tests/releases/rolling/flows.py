@@ -9,7 +9,9 @@ from osprotocol import ApprovalConfig, Context, Retry, step, workflow
 
 BROKEN = set()
 REFUND_MAY_END: dict[str, asyncio.Event] = {}
+LABEL_MAY_END: dict[str, asyncio.Event] = {}
 DAY = timedelta(days=1)
+_HAS_STEP_LIMITS = hasattr(getattr(osprotocol, "RetryLater", None), "pause_limit")
 
 
 def store_something_new(ctx):
@@ -80,6 +82,19 @@ async def order(ctx: Context) -> None:
     async with ctx.saga() as saga:
         saga.undo(refund, ctx.id)
         raise ValueError("out of stock")
+
+
+async def print_label(run_id: str, is_slow: bool) -> str:
+    if is_slow and _HAS_STEP_LIMITS:
+        await LABEL_MAY_END.setdefault(run_id, asyncio.Event()).wait()
+    return osprotocol.__version__
+
+
+@workflow(name="rolling.shipping")
+async def shipping(ctx: Context, carrier: str, is_slow: bool) -> str:
+    """The deploy of today's worker has given its step a limit."""
+    options = {"limit": osprotocol.Limit(1, name=carrier)} if _HAS_STEP_LIMITS else {}
+    return await ctx.step(step(**options)(print_label), ctx.id, is_slow)
 
 
 @dataclass
