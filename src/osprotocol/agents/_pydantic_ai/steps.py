@@ -101,12 +101,7 @@ class Steps(CallableOperationBackend[StepSettings]):
     ) -> object:
         ctx = _part_of(cache_key, RunContext)
         run = (current_run.get() or AgentRun()) if ctx is None else run_of(ctx)
-        # Not the rest of the key: messages have times, which are others on replay.
-        call = [
-            [run.label, part.tool_call_id] if isinstance(part, RunContext) else [part.method, part.path]
-            for part in cache_key
-            if isinstance(part, RunContext | WorkspaceCall)
-        ]
+        call = _identity_of(cache_key, run)
         if isinstance(operation_id, ModelRequestId | ToolsetCallToolId):
             require_internal(ctx is not None, "pydantic-ai-slim", "the RunContext in the key of an operation")
         if hasattr(operation_id, "model_id"):  # a deploy may change the model
@@ -129,9 +124,7 @@ class Steps(CallableOperationBackend[StepSettings]):
             return answer
         # Pydantic AI itself stores the usage of a capability's operation.
         if ctx is None or not isinstance(operation_id, ToolsetCallToolId):
-            config = StepSettings(**config)
-            if not hasattr(operation_id, "model_id"):
-                config.pop("limit", None)  # listing tools and validating arguments are not calls of a tool
+            config = _settings_of_other(operation_id, config)
             return await _step(name, call, body, config, run.deps, content=run.label if ctx is None else None)
         tool = _part_of(cache_key, ToolsetTool, ToolDefinition)
         server = server_of(tool, operation_id.toolset_id)
@@ -185,6 +178,23 @@ class Steps(CallableOperationBackend[StepSettings]):
 
 def _part_of(key: tuple[object, ...], *kinds: type) -> Any:
     return next((part for part in key if isinstance(part, kinds)), None)
+
+
+def _identity_of(key: tuple[object, ...], run: AgentRun) -> list[list[Any]]:
+    """Return what identifies an operation. The rest of its key has messages, whose times are others on replay."""
+    return [
+        [run.label, part.tool_call_id] if isinstance(part, RunContext) else [part.method, part.path]
+        for part in key
+        if isinstance(part, RunContext | WorkspaceCall)
+    ]
+
+
+def _settings_of_other(operation_id: DurableOperationId, settings: StepSettings) -> StepSettings:
+    """Return the options of another operation. Listing tools and validating arguments do not count for a limit."""
+    own = StepSettings(**settings)
+    if not hasattr(operation_id, "model_id"):
+        own.pop("limit", None)
+    return own
 
 
 def _user_call(
