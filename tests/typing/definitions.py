@@ -66,7 +66,7 @@ def buy_label(order: int) -> str:
     raise RetryLater(30, pause_limit=True)
 
 
-@task(limit=Limit(40, key=lambda tenant: tenant), step_limit=Limit(5))
+@task(limit=Limit(40), step_limit=Limit(5))
 def sync_tenant(tenant: str) -> int:
     raise RetryLater(30, pause_limit="yes")  # type: ignore[arg-type]
 
