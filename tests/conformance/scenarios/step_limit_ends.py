@@ -275,6 +275,32 @@ async def parallel_cleanups_wait_for_their_limit(h):
 
 
 @scenario(5, CLOCK)
+async def cleanups_that_wait_for_each_other_keep_their_time(h):
+    """Under a limit of two, they take longer than ten seconds in all, and some step is always executing."""
+    latches = [Latch() for _ in range(5)]
+
+    @step(limit=Limit(2))
+    async def free(number):
+        await latches[number].step()
+
+    @h.workflow
+    async def flow(ctx):
+        try:
+            await ctx.wait_for_message("paid")
+        finally:
+            await ctx.gather(*(ctx.step(free, number) for number in range(5)))
+
+    run = await h.start(flow)
+    await run.cancel()
+    for latch in latches:
+        await h.advance(3)
+        latch.opened.set()
+        await h.settle()
+    await h.status(run)
+    _assert_cleaned_up(run)
+
+
+@scenario(5, CLOCK)
 async def the_time_of_a_cleanup_counts_again_after_its_wait(h):
     """A cleanup that hangs once it has its slot is cut off."""
     limited = holding(h, Latch(), ONE_A_MINUTE)

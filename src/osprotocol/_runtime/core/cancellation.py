@@ -310,15 +310,20 @@ class Cancellation:
 
     @contextmanager
     def waiting_for_limit(self, branch: Branch) -> Iterator[None]:
-        """Note that a branch waits for the limit of its step, which may be a cleanup, or become one."""
+        """Note that a branch waits for the limit of its step, which may be a cleanup, or become one.
+
+        A cleanup gets its whole time after the wait, even if the run's own steps have held the slots meanwhile.
+        """
         waiting = self._behind_limits = self._behind_limits or set()
         waiting.add(branch)
+        has_turn = False
         try:
             with self._journal.residence.pinned_if_cancelled():
                 yield
+            has_turn = not self._gate.is_blocked(branch)
         finally:
             waiting.remove(branch)
-            if self.is_cleaning_up and self.clock.is_stopped and not self._claim.is_over:
+            if self.is_cleaning_up and (has_turn or self.clock.is_stopped) and not self._claim.is_over:
                 self._record_wait()
 
     def rest(self) -> None:
