@@ -539,8 +539,13 @@ class AgentStep(Protocol):
 
     name: str
     position: str
-    on_limited_call: Callable[[str, Limit], None] | None
-    """Called with the name and limit of a step that its code is about to call as a plain function."""
+
+    @property
+    def on_limited_call(self) -> Callable[[str, Limit], None] | None:
+        """What `watch_limited_calls` was given."""
+
+    def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
+        """Call a function with the name and limit of each step that its code is about to call as a plain function."""
 
     @property
     def idempotency_key(self) -> str:

@@ -50,7 +50,8 @@ class LimitGuard:
         """Execute one try of the step."""
         step = as_agent_step(_running_step())
         assert step is not None
-        step.on_limited_call, self._step_name = self, step.name
+        self._step_name = step.name
+        step.watch_limited_calls(self)
         result = await body()
         if self.error is not None:  # the framework has made a result of it, which a retry of the run would reuse
             raise self.error
