@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import inspect
-import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextvars import ContextVar
 from copy import copy
@@ -31,6 +30,8 @@ from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import editions_of, key_code_of
 from osprotocol._definition.direct_calls import options_in_force
+from osprotocol._definition.known_steps import add_step
+from osprotocol._definition.limit_names import check_run_limit, named_step_limit
 from osprotocol._definition.options import (
     StepOptions,
     added_options,
@@ -239,23 +240,6 @@ def step(function: Any = None, /, **options: Any) -> Any:
     return decorate if function is None else decorate(function)
 
 
-_steps: weakref.WeakValueDictionary[int, StepDefinition] = weakref.WeakValueDictionary()
-
-
-def _results_of_steps(name: str | None) -> list[Codec[Any]]:
-    """The result types of this process's steps with that name."""
-    return [one.result for ref in _steps.valuerefs() if (one := ref()) is not None and one.options.name == name]
-
-
-def _options_of_steps() -> list[StepOptions]:
-    """Return the options of this process's steps."""
-    return [one.options for one in list(_steps.values())]
-
-
-def _has_process_steps() -> bool:
-    return any(one.options.process for one in list(_steps.values()))
-
-
 def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: bool | None = None) -> Any:
     """Return the function as a step with these options."""
     check_name(options.name, "step name")
@@ -270,10 +254,11 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
         others = {"process": options.process, "at_most_once": options.at_most_once}
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
     if options.limit is not None:
-        options = replace(options, limit=_named_step_limit(options.limit, options.name))
+        options = replace(options, limit=named_step_limit(options.limit, options.name, _workflows.values()))
     note_application(function)
     marked = cast(Any, _plain(function, options))
-    marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options, is_task_kept), marked=marked)
+    marked.__osp_step__ = replace(define_step(function, options, is_task_kept), marked=marked)
+    add_step(marked.__osp_step__)
     marked.with_options = functools.partial(_with_options, function, options)
     return StepMethod(marked) if is_in_class(function) else marked
 
@@ -281,31 +266,8 @@ def mark_step(function: Callable[..., Any], options: StepOptions, is_task_kept: 
 def _with_options(function: Callable[..., Any], options: StepOptions, /, **changes: Any) -> Any:
     given = step_options({name: value for name, value in changes.items() if value is not None})
     if "limit" in given:  # calls that only have names of their own still share it
-        given["limit"] = _named_step_limit(given["limit"], options.name)
+        given["limit"] = named_step_limit(given["limit"], options.name, _workflows.values())
     return mark_step(function, replace(options, **given))
-
-
-def _named_step_limit(limit: Limit, step_name: str) -> Limit:
-    """Return a step's limit with a name, which the limit of no workflow may have."""
-    name = limit.name or step_name
-    for known in list(_workflows.values()):
-        is_redefined = known._is_task and known.name == step_name  # as in a notebook; `register` checks the new task
-        if known.options.limit is not None and known.options.limit.name == name and not is_redefined:
-            raise _shared_name_error(name, known.name, step_name)
-    return limit if limit.name else limit._with_name(name)
-
-
-def _check_name_of_run_limit(limit: Limit | None, workflow_name: str) -> None:
-    if limit is None or limit.name is None:
-        return
-    for options in _options_of_steps():
-        if options.limit is not None and options.limit.name == limit.name:
-            raise _shared_name_error(limit.name, workflow_name, options.name)
-
-
-def _shared_name_error(name: str, workflow_name: str, step_name: str) -> InvalidOptionError:
-    users = f"the runs of {workflow_name!r} and the step {step_name!r}"
-    return InvalidOptionError("Limit.name", f"{name!r} limits {users}, but runs and steps share no limit; rename one")
 
 
 def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
@@ -598,7 +560,7 @@ class Workflow(Generic[P, R]):
         changed = copy(self)
         changed.run_options = run_options("with_options", options or None, given, self.run_options)
         if limit is not None:
-            _check_name_of_run_limit(changed.run_options.limit, self.name)
+            check_run_limit(changed.run_options.limit, self.name)
         return changed
 
     def _key_of(self, limit: Limit, data: bytes) -> str | None:
@@ -723,7 +685,7 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     defined._edition, defined._edition_by_former = editions_of(defined.function, defined.version, *kinds)
     defined.code = defined.version or defined._edition
     limit = defined.options.limit
-    _check_name_of_run_limit(limit, defined.name)
+    check_run_limit(limit, defined.name)
     defined._key_code = key_code_of(defined.function, limit.key_of if limit else None, Workflow)
     _workflows[defined.name] = defined
     note_application(defined.function)

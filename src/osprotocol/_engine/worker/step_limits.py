@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from osprotocol._definition.known_steps import options_of_steps
 from osprotocol._definition.options import StepOptions
 from osprotocol._engine.runs import step_queues
 from osprotocol._foundation.clock import US_PER_S, Clock
@@ -18,7 +19,6 @@ from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.errors import EngineClosedError, StoreError
-from osprotocol.workflow import _options_of_steps
 
 _RETRY_S = 0.2
 _TRIM_EVERY_US = 60 * US_PER_S
@@ -118,7 +118,7 @@ class StepLimits:
 def _declarations() -> set[Declaration]:
     """Return the limits of this process's steps, except where steps of the same name differ."""
     found_by_step = defaultdict[str, set[Declaration | None]](set)
-    for options in _options_of_steps():
+    for options in options_of_steps():
         found_by_step[options.name].add(_declaration_of(options))
     return {one for found in found_by_step.values() if len(found) == 1 for one in found if one is not None}
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from osprotocol._definition.known_steps import has_process_steps
 from osprotocol._foundation import limits
 from osprotocol._foundation.exit import process_exit
 from osprotocol._foundation.platform import check_embedded, check_posix
@@ -29,7 +30,7 @@ from osprotocol.cli.target import load_selection, load_workflows
 from osprotocol.cli.values import duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
-from osprotocol.workflow import _has_process_steps, known_queues
+from osprotocol.workflow import known_queues
 
 if TYPE_CHECKING:
     from osprotocol.cli.health import HealthServer
@@ -144,7 +145,7 @@ def _check_served(served: Served, recycle: int | None) -> None:
         queues = ",".join(sorted(known_queues()))
         raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
     show_warnings()
-    if recycle is not None and not _has_process_steps():
+    if recycle is not None and not has_process_steps():
         logging.getLogger("osprotocol").warning(
             "--recycle affects only tasks and steps with process=True, and the targets declare none"
         )

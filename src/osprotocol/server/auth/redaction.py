@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 from pydantic import BaseModel
 
+from osprotocol._definition.known_steps import results_of_steps
 from osprotocol._runtime.stored.markers import is_tool_call
 from osprotocol._values.large import text_of
 from osprotocol._values.redaction import MASK, hide, redact, redact_json, redact_text, with_marks
@@ -20,7 +21,7 @@ from osprotocol.protocol.large import preview
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.workflow import Workflow, _results_of_steps, known_workflows
+from osprotocol.workflow import Workflow, known_workflows
 
 M = TypeVar("M", bound=BaseModel)
 
@@ -119,7 +120,7 @@ def _redact_outcome(result: Any, kind: str, name: str | None) -> Any:
     """Redact the result of a step or child run by its declared type."""
     if kind == "child":
         return redact(result, fully=True, schema=_schemas(name)[1])
-    for codec in _results_of_steps(name):
+    for codec in results_of_steps(name):
         try:
             result = redact(result, fully=True, schema=codec.shared_schema(with_names=True))
         except Exception:  # noqa: BLE001 - a type's own hooks can fail, and then its secrets are unknown

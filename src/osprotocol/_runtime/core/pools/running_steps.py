@@ -226,6 +226,10 @@ class RunningStep(CurrentStep):
         is_wrapper = self._described.definition.marked is None  # a decorated step has chosen its own options
         return is_wrapper and not self._has_warned_of_direct_call
 
+    def watch_limited_calls(self, guard: Callable[[str, Limit], None]) -> None:
+        """Set `on_limited_call`."""
+        self.on_limited_call = guard
+
     def _note_limited_call(self, name: str, limit: Limit) -> None:
         if self.on_limited_call is not None:
             self.on_limited_call(name, limit)

@@ -1,0 +1,53 @@
+"""The names of limits. Runs and steps are counted separately, so a name that both use would promise too much."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Protocol
+
+from osprotocol._definition.known_steps import options_of_steps
+from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.run import RunOptions
+
+if TYPE_CHECKING:
+    from osprotocol.protocol.limit import Limit
+
+
+class Declared(Protocol):
+    """A workflow or task."""
+
+    name: str
+    options: RunOptions
+    _is_task: bool
+
+
+def named_step_limit(limit: Limit, step: str, workflows: Iterable[Declared]) -> Limit:
+    """Return the limit of a step with its name, which is the step's by default.
+
+    Raises:
+        InvalidOptionError: the limit of a workflow has that name.
+    """
+    name = limit.name or step
+    for workflow in list(workflows):
+        is_redefined = workflow._is_task and workflow.name == step  # as in a notebook; the new task is checked next
+        if workflow.options.limit is not None and workflow.options.limit.name == name and not is_redefined:
+            raise _shared_name_error(name, workflow.name, step)
+    return limit if limit.name else limit._with_name(name)
+
+
+def check_run_limit(limit: Limit | None, workflow: str) -> None:
+    """Check the limit of a workflow, or of one of its starts.
+
+    Raises:
+        InvalidOptionError: the limit of a step has its name.
+    """
+    if limit is None or limit.name is None:
+        return
+    for step in options_of_steps():
+        if step.limit is not None and step.limit.name == limit.name:
+            raise _shared_name_error(limit.name, workflow, step.name)
+
+
+def _shared_name_error(name: str, workflow: str, step: str) -> InvalidOptionError:
+    users = f"the runs of {workflow!r} and the step {step!r}"
+    return InvalidOptionError("Limit.name", f"{name!r} limits {users}, but runs and steps share no limit; rename one")
