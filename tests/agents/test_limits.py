@@ -87,6 +87,18 @@ async def test_a_step_as_a_tool_keeps_its_limit(ask, is_sync):
         assert carrier.seconds == [0, HOUR]
 
 
+async def test_a_method_as_a_tool_keeps_its_limit(ask):
+    class Shop:
+        @step(limit=Limit(starts=1, per=HOUR, key=lambda tenant: tenant))
+        async def buy(self, tenant: str) -> str:
+            """Buy a label."""
+            return carrier.buy()
+
+    async with serving() as carrier:
+        await results_of(flow_of(ask, [Shop().buy]), [ANN], [BOB], [ANN])
+        assert carrier.seconds == [0, 0, HOUR]
+
+
 async def test_a_step_as_a_tool_shares_its_limit_with_workflows(ask):
     @workflow(name="limits.plain")
     async def plain(ctx: Context) -> str:

@@ -34,7 +34,7 @@ from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.retry import Retry, RetryDict
 from osprotocol.protocol.timeout import Timeout, TimeoutDict
-from osprotocol.workflow import OwnCode, StepDefinition, running
+from osprotocol.workflow import OwnCode, StepDefinition, Workflow, running
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 _DIGEST = 8
@@ -70,11 +70,20 @@ def with_declared(settings: StepSettings, function: object) -> StepSettings:
 
     Any other `@step` is a plain function to an agent, as in earlier releases, whose programs must not begin to retry.
     """
-    definition = getattr(function, "__osp_step__", None) or getattr(function, "_step", None)  # the latter of a task
-    if not isinstance(definition, StepDefinition) or definition.options.limit is None:
+    definition = _definition_of(function)
+    if definition is None or definition.options.limit is None:
         return StepSettings(**settings)
     options = {name: getattr(definition.options, name) for name in StepSettings.__annotations__}
     return cast(StepSettings, {name: value for name, value in options.items() if value} | dict(settings))
+
+
+def _definition_of(function: object) -> StepDefinition | None:
+    """Return the definition of a step or task. A callable object's `__getattr__` is not asked."""
+    if isinstance(function, Workflow):
+        return function._step
+    owner = function.__func__ if inspect.ismethod(function) else function
+    definition: StepDefinition | None = inspect.getattr_static(owner, "__osp_step__", None)
+    return definition
 
 
 def workflow_context() -> Context | None:
