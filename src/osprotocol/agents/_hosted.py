@@ -81,9 +81,8 @@ def _definition_of(function: object) -> StepDefinition | None:
     """Return the definition of a step or task. A callable object's `__getattr__` is not asked."""
     if isinstance(function, Workflow):
         return function._step
-    owner = function.__func__ if inspect.ismethod(function) else function
-    definition: StepDefinition | None = inspect.getattr_static(owner, "__osp_step__", None)
-    return definition
+    is_function = inspect.isfunction(function) or inspect.ismethod(function)
+    return getattr(function, "__osp_step__", None) if is_function else None
 
 
 def workflow_context() -> Context | None:
