@@ -84,7 +84,7 @@ def declaring(quotas_here: Callable[[], dict[str, Quota]]) -> AbstractContextMan
     def limited() -> list[StepOptions]:
         return [StepOptions(step, limit=quota.as_limit()) for step, quota in quotas_here().items()]
 
-    return mock.patch("osprotocol._engine.worker.step_limits._options_of_steps", limited)
+    return mock.patch("osprotocol._engine.worker.step_limits.options_of_steps", limited)
 
 
 @dataclass
