@@ -107,6 +107,17 @@ async def impatient(ctx: Context) -> None:
     await ctx.step(step(limit=X, timeout=3_600)(wait_for), ["x"])
 
 
+@workflow(name="nested-fan-out")
+async def fan_out(ctx: Context) -> None:
+    await ctx.gather(*(ctx.step(step(limit=PAIR)(wait_for), ["pair"]) for _ in range(3)))
+
+
+@task(name="nested-continuing", step_limit=X)
+async def continuing() -> None:
+    await (await sleeping.start()).wait()
+    await until(thread_may_end.is_set)
+
+
 BY_NAME = {
     "x": task(name="nested-x", step_limit=X)(nothing),
     "y": task(name="nested-y", step_limit=Y)(nothing),
@@ -251,6 +262,27 @@ async def the_slots_may_be_in_several_workers(worker):
         await until(lambda: all(engine_of(client).worker.running.steps for client in (first, second)))
         go.set()
         await until_stuck(first, "in-pair", "in-other-pair", "pair")
+
+
+@fact
+async def the_holders_may_be_steps_of_a_run_whose_other_steps_are_queued(worker):
+    async with worker() as client:
+        await fan_out.start()
+        await until_stuck(client, "fan-out", "pair")
+
+
+@fact
+async def a_wait_is_cleared_when_its_step_continues(worker):
+    async with worker() as client:
+        await continuing.start()
+        await until_it(lambda: stored_waits(client))
+        [(*_, awaited_id)] = await stored_waits(client)
+        await (await client.get(awaited_id)).cancel(graceful=False)
+
+        async def is_cleared():
+            return not await stored_waits(client)
+
+        await until_it(is_cleared)
 
 
 @fact
