@@ -37,7 +37,7 @@ _CHECK_BY_KIND = {
 """The names that ``--json`` has had since before there were kinds."""
 _UNFINISHED_STATUSES = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
 _NEEDED_TO_OPEN = ("sqlite", "filesystem", "server", "schema", "integrity")
-_READ_TO_OPEN = ("migrations", "journal", "runs", "settings", "workers")
+_READ_TO_OPEN = ("migrations", "journal", "runs", "settings", "workers", "step_slots")
 _CLIENT_CHECKS = "workers, runs, requests, incidents and accounts"
 
 
@@ -84,7 +84,7 @@ def _reason_not_to_open(findings: list[Finding]) -> str | None:
 def _checks_of(client: Client) -> Iterator[_Check]:
     services = services_of(client)
     stuck: list[RunSnapshot] = []  # found with the runs, and explained by the incidents where they can
-    of_runs = (*_READ_TO_OPEN, "requests", "large_values")
+    of_runs = (*_READ_TO_OPEN, "requests", "large_values", "step_waits", "step_limits")
     of_people = (*of_runs, "users", "tokens", "addresses", "reach", "devices", "inboxes")
     if services.database.path is None:  # the SQLite checks have already verified the audit log
         yield _Check("audit", lambda: _check_audit_log(services), ("audit", "audit_texts", "settings"))
