@@ -11,7 +11,19 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from osprotocol import Cancel, Context, Limit, Retry, around_step, current_step, on_start, step, task, workflow
+from osprotocol import (
+    Cancel,
+    Context,
+    Limit,
+    Retry,
+    RetryLater,
+    around_step,
+    current_step,
+    on_start,
+    step,
+    task,
+    workflow,
+)
 from osprotocol._foundation.ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._store.restore import mark_as_backup
@@ -559,3 +571,34 @@ async def rollback_behind_slow_child(burst):
         await burst.pass_time(20)
     assert len([request async for request in client.requests()]) == burst.size
     await burst.finish(runs, "cancelled", answers=False)
+
+
+@scenario(
+    *("step.limit", "task.step_limit", "event.crowd"),
+    free=(Limit(1_000, starts=1_000, per=1),),
+    keyed=(Limit(1, key=str),),
+)
+async def limited_steps(burst, limit):
+    async def limited(number: int) -> None:
+        pass
+
+    flow = define(limited, task, step_limit=limit)
+    await burst.open()
+    await burst.finish(await burst.start(flow), "completed")
+
+
+@scenario("RetryLater.pause_limit", "event.limit_change", ended=(False,), removed=(True,))
+async def paused_limit(burst, is_removed):
+    async def refused(number: int) -> None:
+        if number < 0:
+            raise RetryLater(50, pause_limit=True)
+
+    flow = define(refused, task, step_limit=Limit(1_000))
+    client = await burst.open()
+    await burst.finish([await client.start(flow, -1)], "failed")
+    runs = await burst.start(flow)
+    if is_removed:
+        await burst.worker.close()
+        define(refused, task)
+        await burst.open()
+    await burst.finish(runs, "completed")
