@@ -145,9 +145,7 @@ def fill_all(transaction: Transaction) -> None:
 
 
 def _make_way(transaction: Transaction) -> None:
-    changed = [(one.before, one.state) for one in transaction.altered if one.state.format >= STEP_LIMITS]
-    ended = {run.key for before, run in changed if before is not None and _has_ended_attempt(before, run)}
-    held = {run.key for before, run in changed if before is not None and hold_on(run) and not hold_on(before)}
+    ended, held = _stopped_runs(transaction)
     keys = sorted(ended | held)
     transaction.prefetch("step_waits_of_run", ((key,) for key in keys))
     waits = [(key, position, line) for key in keys for position, line, *_ in transaction.rows("step_waits_of_run", key)]
@@ -157,6 +155,20 @@ def _make_way(transaction: Transaction) -> None:
             _open(transaction, line).remove(key, position)
         else:
             _open(transaction, line).end_reservation(key, position)
+
+
+def _stopped_runs(transaction: Transaction) -> tuple[set[int], set[int]]:
+    """Of the runs whose steps may wait, return those whose attempts this commit ends, and those that it holds."""
+    ended, held = set[int](), set[int]()
+    for altered in transaction.altered:
+        before, run = altered.before, altered.state
+        if before is None or run.format < STEP_LIMITS:
+            continue
+        if _has_ended_attempt(before, run):
+            ended.add(run.key)
+        elif hold_on(run) and not hold_on(before):
+            held.add(run.key)
+    return ended, held
 
 
 def _has_ended_attempt(before: RunState, run: RunState) -> bool:

@@ -61,23 +61,14 @@ async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTri
     timer = None if expires_at is None else attempt.worker.clock.call_at(expires_at, partial(_expire, attempt))
     try:
         while True:
-            if timer is not None and (limited is not None or _may_wait(attempt, slots)):
+            if timer is not None and _may_wait(call, slots):
                 attempt.journal.mark(_FIRST_POSITION, FirstStep(), FirstStep.WAITS)
             await attempt.pass_boundary(branch, durable=True)
             if (error := await pass_budget(attempt, branch, call.name)) is not None:
                 return error
             if slots is not None and not (slots.take() or await _wait_for_slot(attempt, branch, slots)):
                 continue
-            begins = False
-            try:
-                if slots is not None and attempt.worker.threads.is_exhausted:
-                    attempt.gate.hold("shutdown")  # the run is parked, for another worker or for later
-                elif limited is None or await limited.take_slot():
-                    begins = await _commit_start(call, may_expire=timer is not None)
-            finally:
-                if slots is not None and not begins:
-                    slots.release()
-            if begins:
+            if await _begin(call, slots, limited, may_expire=timer is not None):
                 return None
             if limited is not None:
                 await _wait_for_turn(attempt, limited, expires_at)
@@ -86,15 +77,32 @@ async def wait_to_begin(call: StepCall, slots: Slots | None, limited: LimitedTri
             timer.cancel()
 
 
+async def _begin(call: StepCall, slots: Slots | None, limited: LimitedTries | None, *, may_expire: bool) -> bool:
+    """Return whether a try that has its thread or process begins now. If it does not, release that."""
+    attempt, begins = call.attempt, False
+    try:
+        if slots is not None and attempt.worker.threads.is_exhausted:
+            attempt.gate.hold("shutdown")  # the run is parked, for another worker or for later
+        elif limited is None or await limited.take_slot():
+            needs_no_commit = not (may_expire or call.definition.options.at_most_once or attempt.claim.is_over)
+            begins = needs_no_commit or await _commit_start(call, may_expire=may_expire)
+    finally:
+        if slots is not None and not begins:
+            slots.release()
+    return begins
+
+
 async def _wait_for_turn(attempt: Attempt, limited: LimitedTries, expires_at: int | None) -> None:
     await limited.wait_for_turn(until=expires_at)
     if expires_at is not None:
         _expire(attempt)
 
 
-def _may_wait(attempt: Attempt, slots: Slots | None) -> bool:
-    """Return whether a hold, a full pool or an ancestor's budget may keep a first step waiting."""
-    state = attempt.claim.state
+def _may_wait(call: StepCall, slots: Slots | None) -> bool:
+    """Return whether its limit, a hold, a full pool or an ancestor's budget may keep a first step waiting."""
+    if call.definition.options.limit is not None:
+        return True
+    attempt, state = call.attempt, call.attempt.claim.state
     shares_budget = state.parent is not None and is_limited(state.policy)
     return attempt.gate.is_paused or shares_budget or (slots is not None and not slots.free)
 
@@ -121,9 +129,6 @@ async def _wait_for_slot(attempt: Attempt, branch: Branch, slots: Slots) -> bool
 async def _commit_start(call: StepCall, *, may_expire: bool) -> bool:
     """Commit what the next worker must know if the step is interrupted. Return whether it may still begin then."""
     attempt, branch = call.attempt, call.branch
-    has_start_record = may_expire or call.definition.options.at_most_once
-    if not (has_start_record or attempt.claim.is_over):
-        return True
     try:
         has_waited = may_expire and attempt.history.markers.has(_FIRST_POSITION, FirstStep())
         if has_waited:
