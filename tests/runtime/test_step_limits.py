@@ -76,6 +76,20 @@ def test_a_plain_retry_later_has_the_attributes_that_releases_stored():
     assert vars(RetryLater(1)) == {"after_ms": 1_000, "_is_last": False}
 
 
+@pytest.mark.parametrize(("own", "warnings"), [(None, 1), (Limit(1, name="inner"), 0)], ids=["none", "the same"])
+async def test_a_step_that_bypasses_the_limit_of_another_is_warned(own, warnings):
+    @step(limit=Limit(1))
+    async def inner(what): ...
+
+    @step(limit=own)
+    async def outer(what):
+        await inner(what)
+
+    async with EmbeddedHarness() as h:
+        log = await h.log(await h.start(caller_of(h, outer), "a"))
+    assert sum("the limit of inner does not apply" in line for line in log) == warnings
+
+
 # ------------------------------------------------------------------------------ keys
 
 

@@ -32,3 +32,11 @@ def warning_of_direct_call(wrapper: str, called: str, lost: list[str]) -> str:
         f"ctx.map(partial({called}, argument), items). {_EARLIER_RUNS}"
     )
     return warning if is_lambda else f"{warning}. If the plain call is intended, decorate {wrapper} with @step"
+
+
+def warning_of_lost_limit(step: str, called: str) -> str:
+    """Return the warning for a decorated step that calls a limited one as a plain function."""
+    return (
+        f"step {step} calls {called} as a plain function, so the limit of {called} does not apply. Call it from the "
+        f"workflow with ctx.step, or give {step} a limit with the same name"
+    )

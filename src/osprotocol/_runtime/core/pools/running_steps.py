@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from weakref import WeakKeyDictionary
 
 from osprotocol import _compat
-from osprotocol._definition.direct_calls import warning_of_direct_call
+from osprotocol._definition.direct_calls import warning_of_direct_call, warning_of_lost_limit
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_S, Clock, to_iso
 from osprotocol._foundation.ids import check_name
@@ -233,6 +233,13 @@ class RunningStep(CurrentStep):
     def _note_limited_call(self, name: str, limit: Limit) -> None:
         if self.on_limited_call is not None:
             self.on_limited_call(name, limit)
+            return
+        definition = self._described.definition
+        has_same_limit = definition.options.limit is not None and definition.options.limit.name == limit.name
+        is_wrapper = definition.marked is None  # it is warned of all the options that it loses
+        if not (has_same_limit or is_wrapper or self._has_warned_of_direct_call):
+            self._has_warned_of_direct_call = True
+            self.run.owner.on_loop(self._steps.warn_of_code, self.run, warning_of_lost_limit(self.name, name))
 
     def _note_direct_call(self, name: str, lost: list[str]) -> None:
         if lost:
