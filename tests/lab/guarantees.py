@@ -161,6 +161,8 @@ HELD = {
         (
             "conformance/scenarios/schedules.py::a_clock_that_is_set_back_starts_no_tick_twice",
             "conformance/scenarios/limits.py::a_run_waits_until_it_has_a_place",
+            "conformance/scenarios/step_limits.py::every_try_counts_against_a_rate",
+            "conformance/scenarios/step_limit_ends.py::a_thread_keeps_the_slot_of_its_step_after_its_run_has_ended",
             "conformance/scenarios/messages.py::a_message_and_its_wait_at_the_same_instant_meet",
             "model/test_model.py::test_a_file_does_what_the_model_allows",
         ),

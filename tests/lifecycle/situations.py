@@ -265,6 +265,8 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "children paused": lambda story: c.CorrectClock(are_children_paused=True),
     "message for new code": lambda story: c.WakeForNewCode(),
     "work of a rollback ended": lambda story: c.WakeRollback(),
+    "step queued": lambda story: c.QueueStep(story.state.epoch, "1", "buy_label", "carrier", "rate"),
+    "step woken": lambda story: c.WakeStep("1", "buy_label"),
     "child ended": lambda story: c.ChildChanged("child1", "1", "moving", "ended"),
     "child waits": lambda story: c.ChildChanged("child1", "1", "moving", "waiting"),
     "child spends": lambda story: c.ChildSpent("child1", "1", {"usd": 0.12, "tokens": 4_200}),

@@ -26,13 +26,6 @@ _ONCE_FOR_EACH_RUN = {
     "rollback_behind_slow_child": ("children", "load_run"),
 }
 """Where the goal is missed: a rollback decides from a current answer while it replays, so it cannot share that read."""
-_MOST_FOR_EACH_RUN = {
-    "limited_steps free": 2,
-    "limited_steps keyed": 4,
-    "paused_limit ended": 4,
-    "paused_limit removed": 14,
-}
-"""Limited steps miss it too: each reads what the one before has written, and a removed limit wakes its runs singly."""
 
 
 @pytest.fixture
@@ -109,7 +102,7 @@ async def test_ninety_more_at_once_add_no_trip_for_each(name, trips_of):
     for query in _ONCE_FOR_EACH_RUN.get(name, ()):
         assert many[query] - few[query] >= 90, f"{query} is shared by now, so remove it from the list"
         many[query] -= 90
-    assert many.total() - few.total() < 45 + 90 * _MOST_FOR_EACH_RUN.get(name, 0), str((many - few).most_common(6))
+    assert many.total() - few.total() < 45, str((many - few).most_common(6))
 
 
 async def test_one_call_takes_both_processes_at_most_eight_trips(database, trips):

@@ -14,6 +14,8 @@ from osprotocol._values.json import digest, encode
 STEP_QUEUED: Final = "step.queued"
 STEP_WOKEN: Final = "step.woken"
 Reason = Literal["concurrency", "rate", "pause"]
+SlotKey = tuple[int, int, int]
+"""The run, the epoch and the number of a slot."""
 DIGEST_CHARACTERS: Final = 20
 
 
@@ -39,6 +41,11 @@ class StepSlot(NamedTuple):
     epoch: int
     number: int
     call: LimitedCall
+
+    @property
+    def key(self) -> SlotKey:
+        """What identifies its row."""
+        return self.run, self.epoch, self.number
 
 
 class Declaration(NamedTuple):
@@ -76,4 +83,5 @@ def queue_step(transition: Transition, command: QueueStep) -> None:
 
 def wake_step(transition: Transition, command: WakeStep) -> None:
     """Let the run's code ask for the limit again."""
-    transition.wake(transition.emit(STEP_WOKEN, None, command.position, command.step))
+    if not transition.state.is_final:
+        transition.wake(transition.emit(STEP_WOKEN, None, command.position, command.step))

@@ -43,7 +43,7 @@ class Backlog:
         """End the executing tries, and let those begin that were woken."""
         queue = step_queues._open(transaction, LINE)
         for slot in self._slots:
-            queue.free_slot(*slot[:3])
+            queue.free_slot(slot.key)
         self._slots = []
         for run, position, _ in transaction.rows("step_reservations", LINE, transaction.now):
             self.served += 1

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs import admission
 from osprotocol._engine.runs.paused_runs import paused_runs
+from osprotocol._engine.runs.step_writes import StepWrites, StoredWait
 from osprotocol._foundation.clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import hold_on
@@ -21,6 +22,7 @@ from osprotocol._lifecycle.step_limits import (
     DIGEST_CHARACTERS,
     Declaration,
     LimitedCall,
+    SlotKey,
     StepSlot,
     line_of,
     reason_to_wait,
@@ -48,14 +50,6 @@ class StoredLimit(NamedTuple):
     due_at: int | None
 
 
-class StoredWait(NamedTuple):
-    """A row of the query ``find_step_wait``."""
-
-    line: str
-    since: int
-    reserved_until: int | None
-
-
 class _Head(NamedTuple):
     """A row of the query ``next_step_waits``."""
 
@@ -76,8 +70,9 @@ def tenant_of(run: RunState) -> str:
 class StepQueue:
     """Reads a locked queue. Its changes are complete only after `fill` and `store`."""
 
-    def __init__(self, transaction: Transaction, line: str) -> None:
-        self._transaction, self._line, now = transaction, line, transaction.now
+    def __init__(self, transaction: Transaction, writes: StepWrites, line: str) -> None:
+        self._transaction, self._writes, self._line = transaction, writes, line
+        now = transaction.now
         transaction.expect("count_step_slots", line)
         transaction.expect("step_reservations", line, now)
         self._stored = stored = next(map(StoredLimit._make, transaction.rows("find_step_limit", line)), None)
@@ -120,7 +115,7 @@ class StepQueue:
     def _enqueue(self, run: RunState, call: LimitedCall, wait: StoredWait | None) -> None:
         transaction, tenant = self._transaction, tenant_of(run)
         had_reservation = (run.key, call.position) in self._until_by_woken
-        last_turn = scalar(transaction.rows("last_turn_of_tenant", tenant, self._line, self._front[0]))
+        last_turn = self._writes.last_turn(tenant, self._line, self._front[0])
         # Of the many late tries of a resumed tenant, only one goes before the other tenants.
         keeps_turn = had_reservation or (wait is not None and last_turn is None)
         order = self._front if keeps_turn else ((last_turn or self._front[0]) + 1, transaction.now)
@@ -132,7 +127,7 @@ class StepQueue:
         transaction.apply(run.key, c.QueueStep(run.epoch, call.position, call.step, call.limit, reason, until))
 
         since = transaction.now if wait is None else wait.since
-        transaction.execute("put_step_wait", run.key, call.position, call.step, self._line, tenant, since, *order)
+        self._writes.put_wait(run.key, call, tenant, since, order)
         self._until_by_woken.pop((run.key, call.position), None)
         self._has_waiting = True
 
@@ -165,14 +160,13 @@ class StepQueue:
 
     def add_slot(self, slot: StepSlot, worker: int) -> None:
         """Count a try as executing."""
-        call = slot.call
-        self._transaction.execute("put_step_slot", *slot[:3], call.position, call.step, self._line, worker)
+        self._writes.put_slot(slot, worker)
         self._taken += 1
 
-    def free_slot(self, run: int, epoch: int, number: int) -> None:
+    def free_slot(self, key: SlotKey) -> None:
         """Free a slot, unless that has happened before."""
-        if self._transaction.rows("find_step_slot", run, epoch, number):
-            self._transaction.execute("delete_step_slot", run, epoch, number)
+        if self._writes.has_slot(key):
+            self._writes.delete_slot(key)
             self._taken -= 1
 
     def pause(self, call: LimitedCall, until: int) -> None:
@@ -183,29 +177,37 @@ class StepQueue:
 
     def remove(self, run: int, position: str) -> None:
         """Take a try out of the queue."""
-        self._transaction.execute("delete_step_wait", run, position)
+        self._writes.delete_wait(run, position)
         self._until_by_woken.pop((run, position), None)
 
     def end_reservation(self, run: int, position: str) -> None:
         """Keep no more room for a try. It may still come."""
         if self._until_by_woken.pop((run, position), None) is not None:
-            self._transaction.execute("reserve_for_step", run, position, self._transaction.now)
+            self._writes.execute("reserve_for_step", run, position, self._transaction.now)
 
     def first_declaration(self) -> Declaration | None:
         """Return the step of the next try, and the limit for which it waits; None if no try waits."""
+        self._writes.flush()
         has_key = self._line != line_of(self._name, None)
         return next((Declaration(head.step, self._name, has_key, self._quota) for head in self._heads(1)), None)
 
-    def probe(self) -> None:
-        """Wake the next try even without room, because its code may have another limit by now, or none."""
-        self._probes += 1
+    def probe(self, tries: int = 1) -> None:
+        """Wake the next tries even without room, because their code may have another limit by now, or none."""
+        self._probes += tries
 
     # ------------------------------------------------------------------- filling
 
+    @property
+    def first_search(self) -> tuple[str, int, int, int] | None:
+        """The arguments with which `fill` first reads ``next_step_waits``; None if no try waits."""
+        return (self._line, *self._front, self._estimate_room() + 1) if self._has_waiting else None
+
     def fill(self) -> None:
-        """Wake the next tries for as long as there is room, and note when to do that again."""
+        """Wake the next tries for as long as there is room, and note when to do that again. Call it after a flush."""
         left = _AT_ONCE
         while self._has_waiting:
+            if left < _AT_ONCE:
+                self._writes.flush()  # or it would find the same tries again
             wanted = self._estimate_room() + 1
             heads = self._heads(wanted)
             self._transaction.preload(head.run for head in heads[: wanted - 1])
@@ -225,7 +227,8 @@ class StepQueue:
     def _estimate_room(self) -> int:
         runs, starts, _ = self._quota
         free = _AT_ONCE if runs is None else runs - self._taken
-        return max(0, min(free, starts or _AT_ONCE, _AT_ONCE) - len(self._until_by_woken))
+        room = min(free, starts or _AT_ONCE, _AT_ONCE) - len(self._until_by_woken)
+        return max(room, min(self._probes, _AT_ONCE))
 
     def _heads(self, count: int) -> list[_Head]:
         return list(map(_Head._make, self._transaction.rows("next_step_waits", self._line, *self._front, count)))
@@ -241,7 +244,7 @@ class StepQueue:
             transaction.apply(head.run, c.WakeStep(head.position, head.step))
             is_expected = hold_on(run, is_queue_paused=paused_runs(transaction).skips(transaction, run)) is None
         until = transaction.now + (RESERVED_US if is_expected else 0)
-        transaction.execute("reserve_for_step", head.run, head.position, until)
+        self._writes.execute("reserve_for_step", head.run, head.position, until)
         if is_expected:
             self._until_by_woken[head.run, head.position] = until
         return is_expected

@@ -3,40 +3,45 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable
+from typing import NamedTuple
 
 from osprotocol._engine.runs import admission
-from osprotocol._engine.runs.step_queue import StepQueue, StoredWait
+from osprotocol._engine.runs.step_queue import StepQueue
+from osprotocol._engine.runs.step_writes import StepWrites
 from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._lifecycle.formats import STEP_LIMITS
 from osprotocol._lifecycle.holds import hold_on
 from osprotocol._lifecycle.state import RunState
-from osprotocol._lifecycle.step_limits import Declaration, StepSlot
+from osprotocol._lifecycle.step_limits import Declaration, SlotKey, StepSlot
 from osprotocol._store.transaction import Transaction
 from osprotocol.errors import FencedError
 
 _QUEUES_AT_ONCE = 100
+_PROBES_PER_LOST_LIMIT = 16
+"""Each step that has lost its limit wakes so many others, so that a long queue is gone after a few waves."""
 
 
-def _opened(transaction: Transaction) -> dict[str, StepQueue]:
-    if not isinstance(transaction.step_queues, dict):
-        transaction.step_queues = {}
+class _Opened(NamedTuple):
+    queue_by_line: dict[str, StepQueue]
+    writes: StepWrites
+
+
+def _opened(transaction: Transaction) -> _Opened:
+    if not isinstance(transaction.step_queues, _Opened):
+        transaction.step_queues = _Opened({}, StepWrites(transaction))
     return transaction.step_queues
 
 
 def _open(transaction: Transaction, line: str) -> StepQueue:
-    opened = _opened(transaction)
-    if line not in opened:
+    queue_by_line, writes = _opened(transaction)
+    if line not in queue_by_line:
         admission.lock(transaction, line)
-        opened[line] = StepQueue(transaction, line)
-    return opened[line]
+        queue_by_line[line] = StepQueue(transaction, writes, line)
+    return queue_by_line[line]
 
 
 def _open_all(transaction: Transaction, lines: Iterable[str]) -> list[StepQueue]:
-    return [_open(transaction, line) for line in admission.lock_all(transaction, lines)]
-
-
-def _find_wait(transaction: Transaction, run: int, position: str) -> StoredWait | None:
-    return next(map(StoredWait._make, transaction.rows("find_step_wait", run, position)), None)
+    return transaction.for_each(_open, admission.lock_all(transaction, lines))
 
 
 # ------------------------------------------------------------------------ for one try
@@ -51,11 +56,12 @@ def ask(transaction: Transaction, slot: StepSlot) -> bool:
     run, call = transaction.state(slot.run), slot.call
     if not run.is_owned(slot.epoch):
         raise FencedError(run.id)
-    queue = _open(transaction, call.line)
+    transaction.expect("find_step_slot", *slot.key)
     transaction.expect("find_step_wait", run.key, call.position)
-    if transaction.rows("find_step_slot", slot.run, slot.epoch, slot.number):
+    queue, writes = _open(transaction, call.line), _opened(transaction).writes
+    if writes.has_slot(slot.key):
         return True  # this commit is repeated, because its acknowledgement was lost
-    wait = _find_wait(transaction, run.key, call.position)
+    wait = writes.find_wait(run.key, call.position)
     if wait is not None and wait.line != call.line:
         leave(transaction, run.key, run.epoch, call.position, has_lost_limit=True)  # a deploy has changed name or key
         wait = None
@@ -64,24 +70,27 @@ def ask(transaction: Transaction, slot: StepSlot) -> bool:
 
 def release(transaction: Transaction, slot: StepSlot, pause_ms: int) -> None:
     """Free a slot, and let no try of its limit begin for a while."""
+    transaction.expect("find_step_slot", *slot.key)
     queue = _open(transaction, slot.call.line)
-    queue.free_slot(slot.run, slot.epoch, slot.number)
+    queue.free_slot(slot.key)
     if pause_ms:
         queue.pause(slot.call, transaction.now + pause_ms * US_PER_MS)
 
 
 def _queue_of_wait(transaction: Transaction, run: int, epoch: int, position: str) -> StepQueue | None:
     """Return the queue in which a step waits; None if there is none, or if its row is another attempt's by now."""
-    wait = _find_wait(transaction, run, position) if transaction.state(run).is_owned(epoch) else None
+    if not transaction.state(run).is_owned(epoch):
+        return None
+    wait = _opened(transaction).writes.find_wait(run, position)
     return None if wait is None else _open(transaction, wait.line)
 
 
 def leave(transaction: Transaction, run: int, epoch: int, position: str, *, has_lost_limit: bool) -> None:
-    """Take a step out of its queue. If a deploy has removed its limit, the next one may have lost it too."""
+    """Take a step out of its queue. If a deploy has removed its limit, the next ones may have lost it too."""
     if (queue := _queue_of_wait(transaction, run, epoch, position)) is not None:
         queue.remove(run, position)
         if has_lost_limit:
-            queue.probe()
+            queue.probe(_PROBES_PER_LOST_LIMIT)
 
 
 def step_aside(transaction: Transaction, run: int, epoch: int, position: str) -> None:
@@ -93,12 +102,13 @@ def step_aside(transaction: Transaction, run: int, epoch: int, position: str) ->
 # ----------------------------------------------------------------------- for a worker
 
 
-def free_slots_of(transaction: Transaction, worker: int, *, but: Container[tuple[int, int, int]] = ()) -> None:
-    """Free the slots of a worker, except those with some runs, epochs and numbers."""
+def free_slots_of(transaction: Transaction, worker: int, *, but: Container[SlotKey] = ()) -> None:
+    """Free the slots of a worker, except some."""
+    _opened(transaction).writes.flush()
     rows = [row for row in transaction.rows("step_slots_of_worker", worker) if row[:3] not in but]
     _open_all(transaction, (line for *_, line in rows))
     for run, epoch, number, line in rows:
-        _open(transaction, line).free_slot(run, epoch, number)
+        _open(transaction, line).free_slot((run, epoch, number))
 
 
 def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSlot]) -> None:
@@ -106,7 +116,7 @@ def restate_slots(transaction: Transaction, worker: int, held: Collection[StepSl
     _open_all(transaction, (slot.call.line for slot in held))
     for slot in held:
         queue = _open(transaction, slot.call.line)
-        queue.free_slot(slot.run, slot.epoch, slot.number)
+        queue.free_slot(slot.key)
         queue.add_slot(slot, worker)
 
 
@@ -137,15 +147,21 @@ def fill_all(transaction: Transaction) -> None:
     """Let the steps of ended and held runs make way, and then fill and store each queue that was opened."""
     if transaction.may_affect_step_waits:
         _make_way(transaction)
-    timers = []
-    for queue in _opened(transaction).values():
+    queue_by_line, writes = _opened(transaction)
+    queues = queue_by_line.values()
+    writes.flush()
+    heads = transaction.prefetch("next_step_waits", filter(None, (queue.first_search for queue in queues)))
+    transaction.preload(run for run, *_ in heads)
+    for queue in queues:
         queue.fill()
-        timers.append(queue.store())
+    writes.flush()
+    timers = [queue.store() for queue in queues]
     transaction.step_limit_due_at = min((at for at in timers if at is not None), default=None)
 
 
 def _make_way(transaction: Transaction) -> None:
     ended, held = _stopped_runs(transaction)
+    _opened(transaction).writes.flush()
     keys = sorted(ended | held)
     transaction.prefetch("step_waits_of_run", ((key,) for key in keys))
     waits = [(key, position, line) for key in keys for position, line, *_ in transaction.rows("step_waits_of_run", key)]

@@ -9,7 +9,7 @@ from functools import partial
 from osprotocol._engine.runs import deadlocks
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._foundation.clock import loop_s
-from osprotocol._lifecycle.step_limits import StepSlot
+from osprotocol._lifecycle.step_limits import SlotKey, StepSlot
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._store.interface import Reader
@@ -17,9 +17,6 @@ from osprotocol._store.transaction import Transaction
 
 _MOST_AWAITED = 20
 """Of the runs that one step waits for, a check reads so many."""
-
-_SlotKey = tuple[int, int, int]
-"""The run, the epoch and the number of a slot."""
 
 
 class AwaitingSlots:
@@ -85,11 +82,11 @@ def _behind_relays(awaited: list[str], relayed_by_run: dict[str, list[str]]) -> 
     return [run_id for run_id in reached if run_id not in relayed_by_run]
 
 
-def _changes(reader: Reader, worker: int | None, waits: dict[StepSlot, list[str]]) -> dict[_SlotKey, str | None]:
+def _changes(reader: Reader, worker: int | None, waits: dict[StepSlot, list[str]]) -> dict[SlotKey, str | None]:
     """Return what to write. It compares with the store, where restating a slot or a failover clears the column."""
     rows = reader.rows("awaiting_slots_of_worker", (worker,))
     stored = {(run, epoch, number): awaited for run, epoch, number, awaited in rows}
-    wanted = {slot[:3]: _most_hopeful(reader, awaited) for slot, awaited in waits.items()}
+    wanted = {slot.key: _most_hopeful(reader, awaited) for slot, awaited in waits.items()}
     return {key: wanted.get(key) for key in sorted(stored | wanted) if stored.get(key) != wanted.get(key)}
 
 
@@ -101,7 +98,7 @@ def _most_hopeful(reader: Reader, awaited: Sequence[str]) -> str | None:
     return next((run.id for run in runs if not deadlocks.may_be_blocked(reader, run)), awaited[0])
 
 
-def _store(transaction: Transaction, changes: dict[_SlotKey, str | None]) -> None:
+def _store(transaction: Transaction, changes: dict[SlotKey, str | None]) -> None:
     for key, awaited in changes.items():
         transaction.execute("set_awaited_run", *key, awaited)
 

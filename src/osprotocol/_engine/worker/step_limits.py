@@ -66,8 +66,10 @@ class StepLimits:
 
     def release(self, slot: StepSlot, pause_ms: int = 0) -> None:
         """Free a slot, and let no try of its limit begin for a while."""
-        if self.is_held_by_slot.pop(slot, None) is not None:
-            self._commit(partial(step_queues.release, slot=slot, pause_ms=pause_ms))
+        is_held = self.is_held_by_slot.pop(slot, None)
+        if is_held is not None:
+            # A pure operation shares its reads with others, but may pass an `ask` that is still on its way.
+            self._commit(partial(step_queues.release, slot=slot, pause_ms=pause_ms), is_pure=is_held)
 
     def step_aside(self, out: WriteBuffer, position: str) -> None:
         """Pass on the room that is kept for a woken step, which cannot use it now."""
@@ -82,7 +84,7 @@ class StepLimits:
         """Make the store agree with this process: after it has registered again, or a failover has lost commits."""
         if worker is None or not self._asks:
             return
-        kept = {slot[:3] for slot in self.is_held_by_slot}
+        kept = {slot.key for slot in self.is_held_by_slot}
         held = [slot for slot, is_held in self.is_held_by_slot.items() if is_held]
 
         def restate(transaction: Transaction) -> None:
@@ -102,6 +104,7 @@ class StepLimits:
         *,
         then: Callable[[Any], None] | None = None,
         again: Callable[[], None] | None = None,
+        is_pure: bool = False,
     ) -> None:
         """Commit a change as soon as the store works, or call `again` after a failure. `then` gets its result."""
 
@@ -112,7 +115,7 @@ class StepLimits:
                 then(operation.result)
 
         with suppress(EngineClosedError):  # the worker's slots have ended with it
-            self._writer.put(FunctionOperation(change, done))
+            self._writer.put(FunctionOperation(change, done, is_pure=is_pure))
 
 
 def _declarations() -> set[Declaration]:
