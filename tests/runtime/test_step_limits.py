@@ -8,6 +8,7 @@ from pydantic import SecretStr
 from osprotocol import Limit, RetryLater, step, task, workflow
 from osprotocol._client.engine_access import engine_of
 from osprotocol._engine.runs import step_queues
+from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol.errors import InvalidOptionError, RunFailedError, StoreError
 from tests.conformance.scenarios import EmbeddedHarness
 from tests.conformance.scenarios.harness import Latch
@@ -183,6 +184,36 @@ async def test_no_table_of_limits_has_the_text_of_a_key():
 
 
 # --------------------------------------------------------------------------- storage
+
+
+async def test_a_run_whose_worker_is_busy_delays_the_others_for_five_seconds():
+    async with EmbeddedHarness(always_park=True) as h:
+        api, shared = Api(h), Limit(1, starts=1, per=60, name="kept briefly")
+        limited = step(limit=shared)(api.call)
+        await start_each(h, caller_of(h, limited, name="first"), "a", "b")
+        await h.start(caller_of(h, limited, name="second"), "c")
+        claimer = engine_of(h.client).worker.claimer
+        claim = claimer.claim
+        claimer.claim = lambda transaction, key: transaction.state(key).workflow == "first" or claim(transaction, key)
+        await h.advance(66)
+    assert api.calls == [("a", 0), ("c", 65)]
+
+
+async def test_an_ask_keeps_no_other_branch_waiting(monkeypatch):
+    """Otherwise each commit would wake all the branches of a large map, and only one would get further."""
+    when_synced, waits = WriteBuffer.when_synced, []
+    monkeypatch.setattr(WriteBuffer, "when_synced", lambda out: waits.append(1) or when_synced(out))
+    async with EmbeddedHarness() as h:
+
+        @step(limit=Limit(10))
+        def call(number): ...
+
+        @h.workflow
+        async def fan_out(ctx):
+            await ctx.map(call, range(300))
+
+        await h.result(await h.start(fan_out))
+    assert len(waits) < 300 * 5
 
 
 async def test_an_idle_limit_leaves_no_rows():

@@ -91,20 +91,20 @@ async def a_paused_workflow_lets_the_others_pass(h):
 
 
 @scenario(1, CLOCK, CRASH)
-async def a_run_without_a_worker_delays_the_others_only_briefly(h):
-    """The slot that is kept for it goes to the next step after five seconds."""
+async def runs_without_a_worker_let_the_others_pass(h):
+    """No slot is kept for them, however many come first."""
     api, latch = Api(h), Latch()
     shared = Limit(1, name="briefly kept")
     await h.start(caller_of(h, holding(h, latch, shared), name="holder"), "a")
     lost = caller_of(h, step(name="lost", limit=shared)(api.call), name="lost-caller")
-    await h.start(lost, "b")
+    await start_each(h, lost, *"bbb")
     await h.start(caller_of(h, step(name="next", limit=shared)(api.call)), "c")
     await h.crash(h.client)
     h.forget(lost)
     latch.opened.set()
     h.client = await h.connect()
-    await h.advance(6)
-    assert api.calls == [("c", 5)]
+    await h.settle()
+    assert api.calls == [("c", 0)]
 
 
 @scenario(1, CRASH)

@@ -14,6 +14,7 @@ import resource
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -270,3 +271,11 @@ def lock_and_fail_once(path: str) -> int:
 def ask_carrier(tenant: str, is_refused: bool) -> None:
     if is_refused:
         raise RetryLater(3_600, pause_limit=True)
+
+
+_IMPORTED_AT = time.time()
+
+
+@step(process=True, limit=Limit(starts=5, per=60))
+def imported_at() -> float:
+    return _IMPORTED_AT

@@ -1,10 +1,13 @@
 """Steps with ``process=True`` under a limit."""
 
+import time
 from pathlib import Path
 
 import pytest
 
 from osprotocol import Context, Limit, testing, workflow
+from osprotocol._client.engine_access import engine_of
+from osprotocol._engine.runs import step_queues
 from osprotocol.errors import RunFailedError
 from osprotocol.testing.clock import START
 from tests.processes.waiting import until
@@ -61,6 +64,41 @@ async def test_a_step_that_waits_for_its_limit_holds_no_process():
         await pids.start(4)
         await client.clock.settle()
         assert await (await asks.start("ann", False)).wait() == "completed"
+
+
+@workflow(name="process_limit_imports")
+async def imports(ctx: Context) -> float:
+    return await ctx.step(steps.imported_at)
+
+
+async def test_a_try_asks_for_its_rate_once_its_process_has_imported_it(monkeypatch):
+    ask, asked_at = step_queues.ask, []
+    monkeypatch.setattr(
+        step_queues, "ask", lambda *args, **kwargs: asked_at.append(time.time()) or ask(*args, **kwargs)
+    )
+    async with testing.connect():
+        assert await (await imports.start()).result < asked_at[0]
+
+
+async def test_a_cancel_while_the_process_loads_leaves_no_process_taken():
+    async with testing.connect() as client:
+        processes = engine_of(client).worker.processes
+        run = await imports.start()
+        await until(lambda: processes.busy)
+        await run.cancel()
+        await run.wait()
+        assert (processes.busy, processes.slots.free) == ({}, 2)
+
+
+async def test_a_call_that_cannot_reach_its_process_fails_under_a_rate_too():
+    @workflow(name="process_limit_unpicklable")
+    async def unpicklable(ctx: Context) -> None:
+        await ctx.step(steps.ask_carrier.with_options(limit=Limit(starts=1, per=1)), lambda: None, False)
+
+    async with testing.connect() as client:
+        with pytest.raises(RunFailedError, match="cannot be pickled"):
+            await (await unpicklable.start()).result
+        assert not engine_of(client).worker.processes.busy
 
 
 async def test_verify_passes_limited_process_steps():

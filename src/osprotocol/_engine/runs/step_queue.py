@@ -27,9 +27,11 @@ from osprotocol._lifecycle.step_limits import (
     line_of,
     reason_to_wait,
 )
+from osprotocol._runtime.versions import Peer, known_in
 from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import digest
+from osprotocol.workflow import known_workflows
 
 RESERVED_US = 5 * US_PER_S
 """How long room is kept for a try whose run was woken."""
@@ -65,6 +67,22 @@ def tenant_of(run: RunState) -> str:
     if run.line is not None:
         return digest(admission.main_queue(run.line).encode())[:DIGEST_CHARACTERS]  # its key may be long
     return run.parent_id or run.id
+
+
+def _will_come(transaction: Transaction, run: RunState) -> bool:
+    """Return whether a woken run is expected to ask soon: nothing holds it, and a worker has its workflow and queue."""
+    if hold_on(run, is_queue_paused=paused_runs(transaction).skips(transaction, run)) is not None:
+        return False
+    if run.owner is not None:
+        return True
+    transaction.expect("living_workers")
+    peers = list(map(Peer._make, transaction.rows("living_workers")))
+    if not peers:
+        return True  # no other run could use its turn
+    if any(peer.definition_for(run, transaction.state_if_any) is not None for peer in peers):
+        return True
+    # A worker publishes a workflow a moment after its definition.
+    return run.workflow in known_workflows() and not any(run.workflow in known_in(peer.accepts) for peer in peers)
 
 
 class StepQueue:
@@ -234,7 +252,7 @@ class StepQueue:
         return list(map(_Head._make, self._transaction.rows("next_step_waits", self._line, *self._front, count)))
 
     def _wake(self, head: _Head) -> bool:
-        """Take a try from the front, and return whether room is kept for it. A held run asks when it continues."""
+        """Take a try from the front, and return whether room is kept for it. Any other asks when it can."""
         transaction, is_expected = self._transaction, False
         with transaction.isolated(f"cannot wake the run in row {head.run} for the limit {self._name!r}"):
             run = transaction.state_if_any(head.run)
@@ -242,7 +260,7 @@ class StepQueue:
                 self.remove(head.run, head.position)
                 return False
             transaction.apply(head.run, c.WakeStep(head.position, head.step))
-            is_expected = hold_on(run, is_queue_paused=paused_runs(transaction).skips(transaction, run)) is None
+            is_expected = _will_come(transaction, run)
         until = transaction.now + (RESERVED_US if is_expected else 0)
         self._writes.execute("reserve_for_step", head.run, head.position, until)
         if is_expected:

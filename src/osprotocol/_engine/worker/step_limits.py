@@ -52,7 +52,7 @@ class StepLimits:
                 self.is_held_by_slot[slot] = True
             on_answer(operation.result)
 
-        out.transact(partial(step_queues.ask, slot=slot), answered)
+        out.transact_aside(partial(step_queues.ask, slot=slot), answered)
         self.is_held_by_slot[slot] = False
         if wanted.quota.starts is not None:
             self._trim_starts()
@@ -73,12 +73,14 @@ class StepLimits:
 
     def step_aside(self, out: WriteBuffer, position: str) -> None:
         """Pass on the room that is kept for a woken step, which cannot use it now."""
-        out.transact(partial(step_queues.step_aside, run=out.claim.key, epoch=out.claim.epoch, position=position))
+        out.transact_aside(partial(step_queues.step_aside, run=out.claim.key, epoch=out.claim.epoch, position=position))
 
     def leave(self, out: WriteBuffer, position: str, *, has_lost_limit: bool = False) -> None:
         """Take a step out of its queue, if it is in one. A deploy may have removed its limit."""
         run, epoch = out.claim.key, out.claim.epoch
-        out.transact(partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit))
+        out.transact_aside(
+            partial(step_queues.leave, run=run, epoch=epoch, position=position, has_lost_limit=has_lost_limit)
+        )
 
     def restate_slots(self, worker: int | None) -> None:
         """Make the store agree with this process: after it has registered again, or a failover has lost commits."""

@@ -193,6 +193,12 @@ class WriteBuffer:
         """Run a function in a transaction, in order with all other writes. It may get dry runs first."""
         self._put(Write(self, run, done))
 
+    def transact_aside(
+        self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None
+    ) -> None:
+        """As `transact`, for work that the code does not see, so that no other branch waits for its commit."""
+        self._put(Write(self, run, done), is_seen=False)
+
     def end_group(self) -> None:
         """Let later records follow what others have queued by now, instead of joining earlier records."""
         self._recorded = None

@@ -6,7 +6,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event
@@ -20,6 +20,9 @@ from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.retry import RetryLater
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.operations.loaded_process import LoadedProcess
 
 _PLACES_PER_RUN = 32
 """So many steps of a run are in one queue at a time. A large fan-out would otherwise ask for all with each replay."""
@@ -56,6 +59,7 @@ class LimitedTries:
         self._queued = call.attempt.local(_Queued)
         self._places = self._queued.places_by_line[line]
         self._slot: StepSlot | None = None
+        self._process: LoadedProcess | None = None
         self._wait: Wait | None = None
         self._may_be_queued = _was_queued(call)
         self._has_place = self._needs_place = self._must_wait = False
@@ -86,6 +90,8 @@ class LimitedTries:
         self._needs_place = not (self._has_place or self._may_be_queued)
         if self._needs_place:
             return False
+        if self._wanted.quota.starts is not None and self._call.definition.options.process:
+            await self._take_process()
         self._may_be_queued = self._must_wait = True  # first: the turn may come in the same commit as the answer
         self._slot = attempt.worker.step_limits.ask(
             attempt.out, self._wanted, partial(attempt.scheduler.resolve, answer)
@@ -96,6 +102,12 @@ class LimitedTries:
         self._may_be_queued = self._must_wait = False
         self._give_up_place()
         return not attempt.gate.is_blocked(branch)
+
+    async def _take_process(self) -> None:
+        from osprotocol._runtime.operations.loaded_process import LoadedProcess  # most workers never need it
+
+        self._process = LoadedProcess(self._call)
+        await self._process.take()
 
     async def wait_for_turn(self, until: int | None) -> None:
         """Wait until it is worth asking again, but no longer than `until`. The run may be parked meanwhile."""
@@ -140,6 +152,8 @@ class LimitedTries:
             self._places.release()
 
     def _release(self, pause_ms: int = 0) -> None:
+        if self._process is not None:
+            self._process.give_back()
         slot, self._slot = self._slot, None
         if slot is not None:
             self._attempt.worker.step_limits.release(slot, pause_ms)

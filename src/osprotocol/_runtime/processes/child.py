@@ -87,6 +87,9 @@ class _Executor:
             step.call = call.function, call.args, call.kwargs
             definition = _define(call, request.name)
             definition.result.check()
+            if request.only_loads:
+                self._events.send("returned", request.number)
+                return
             variables = contextvars.copy_context()
             variables.run(running.set, step)
             if request.span is not None and (tracer := current_tracer()) is not None:

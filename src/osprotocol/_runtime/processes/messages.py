@@ -64,6 +64,7 @@ class Request(NamedTuple):
         starters: those of the step's run.
         span: the context of the step's span and the attributes for its children, if the worker traces.
         target: the worker's database.
+        only_loads: the process imports what the payload names, and does not call the function.
     """
 
     number: int
@@ -78,6 +79,7 @@ class Request(NamedTuple):
     run_id: str
     labels: str
     target: Target | None
+    only_loads: bool = False
 
 
 def frame(message: object) -> bytes:

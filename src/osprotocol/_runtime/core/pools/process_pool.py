@@ -72,11 +72,12 @@ class StepProcesses:
         return any(not session.has_begun for session in self.busy.values())
 
     def take(self, branch: Branch) -> Session:
-        """Return the most recently used idle process, or a new one."""
+        """Return the process that a branch has taken already, or the most recently used idle one, or a new one."""
         from osprotocol._runtime.core.pools.session import Session  # most workers never need it
 
-        session = self.busy[branch] = self._idle.pop() if self._idle else Session(self.target, self._on_sigterm)
-        return session
+        if branch not in self.busy:
+            self.busy[branch] = self._idle.pop() if self._idle else Session(self.target, self._on_sigterm)
+        return self.busy[branch]
 
     def release(self, branch: Branch) -> None:
         """Return a branch's process to the pool after its call, or close it if it is dead or used up."""

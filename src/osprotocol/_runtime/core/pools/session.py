@@ -50,6 +50,7 @@ class Session:
         is_withheld: the call ends only when it is cancelled, because its run is about to leave the worker.
         has_sigterm: it gets no further call, because of a SIGTERM that may be meant for it alone.
         calls: how many it was given.
+        loaded_steps: the names of those for which `load` has succeeded.
     """
 
     def __init__(self, target: Target | None, on_sigterm: Callable[[Session], None]) -> None:
@@ -58,6 +59,7 @@ class Session:
         self._target = target
         self._loop = asyncio.get_running_loop()
         self.calls = 0
+        self.loaded_steps: set[str] = set()
         self._receivers: dict[int, _Receiver] = {}
         self._outcome: asyncio.Future[Event | None] | None = None
         self._on_begin: Callable[[], None] | None = None
@@ -71,7 +73,6 @@ class Session:
         number = self.calls = self.calls + 1
         self._receivers[number] = _Receiver(step, contextvars.copy_context())
         self._receivers.pop(number - _RECENT_CALLS, None)
-        self._outcome = self._loop.create_future()
         self.has_begun, self._on_begin = False, on_begin
         key, starters = step.idempotency_key, step._starters
         tracer = current_tracer()
@@ -90,6 +91,20 @@ class Session:
             step._labels,
             self._target,
         )
+        return await self._exchange(request, step)
+
+    async def load(self, name: str, payload: bytes, modules: dict[str, Module]) -> None:
+        """Import what a call needs, without executing it. The call itself reports whatever fails here."""
+        self.has_begun = False
+        request = Request(0, name, 0, "", payload, modules, _environment(), (), None, "", "{}", self._target, True)
+        with suppress(OSError):  # the process has died
+            event = await self._exchange(request, None)
+            if event is not None and event[0] == "returned":
+                self.loaded_steps.add(name)
+                self.is_used = True
+
+    async def _exchange(self, request: Request, step: RunningStep | None) -> Event | None:
+        self._outcome = self._loop.create_future()
         try:
             if self.process.ended.done():
                 return None
@@ -97,7 +112,7 @@ class Session:
             return await self._outcome
         except (asyncio.CancelledError, OSError):
             self._on_begin = None
-            self.stop(step.timeout_error)
+            self.stop(None if step is None else step.timeout_error)
             while not self.process.ended.done():
                 with suppress(asyncio.CancelledError):  # the caller looks at the reason itself
                     await asyncio.wrap_future(self.process.ended)
