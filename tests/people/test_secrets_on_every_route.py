@@ -175,8 +175,8 @@ async def test_no_route_shows_a_secret_to_a_viewer_or_fails(client, monkeypatch)
         for person, role in (("limited-viewer", "viewer"), ("limited-operator", "operator")):
             await it.services.users.add(person, [role], workflows=[planted.name, live.name], by="setup")
             await it.add_token(person, person, role)
-        for registry in ("_workflows", "_steps"):
-            module = import_module("osprotocol.workflow")
+        for name, registry in (("workflow", "_workflows"), ("_definition.known_steps", "_steps")):
+            module = import_module(f"osprotocol.{name}")
             monkeypatch.setattr(module, registry, type(getattr(module, registry))())
         monkeypatch.setattr("osprotocol._engine.views.arguments.SECRETS_OF", "no worker has stored ")
 
