@@ -7,9 +7,10 @@ import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import replace
 from datetime import timedelta, tzinfo
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
 from osprotocol._definition.callables import is_in_class
+from osprotocol._definition.direct_calls import DirectCall
 from osprotocol._definition.options import StepOptions, task_settings
 from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.context import Context
@@ -104,8 +105,12 @@ class Task(Workflow[P, R], Generic[P, R, C]):
             raise own.misused(WorkflowDefinitionError(self.name, problem))
         self._note_direct_call()
         function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
-        result: C = function(*args, **kwargs)
-        return result
+        if is_workflow_call or running.get() is None:
+            return cast(C, function(*args, **kwargs))
+        call = DirectCall(self._step.options.name, args, kwargs)
+        with call.executing():
+            result = function(*args, **kwargs)
+        return cast(C, call.awaiting(result) if inspect.iscoroutine(result) else result)
 
     def delay(self, /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
         """Start a run and return its handle, for code without an event loop: ``blocking().start(task, ...)``.
@@ -143,6 +148,7 @@ def task(
     name: str | None = None,
     retry: Retry | RetryDict | int | None = None,
     timeout: Timeout | TimeoutDict | timedelta | float | None = None,
+    idle_timeout: timedelta | float | None = None,
     raises: tuple[type[Exception], ...] = (),
     at_most_once: bool = False,
     codec: StepCodec[Any] | None = None,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from contextvars import ContextVar
 from copy import copy
 from dataclasses import dataclass, replace
@@ -29,7 +30,7 @@ from osprotocol import _compat
 from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import editions_of, key_code_of
-from osprotocol._definition.direct_calls import options_in_force
+from osprotocol._definition.direct_calls import DirectCall, options_in_force
 from osprotocol._definition.known_steps import add_step
 from osprotocol._definition.limit_names import check_run_limit, named_step_limit
 from osprotocol._definition.options import (
@@ -102,6 +103,7 @@ class Step(Protocol[P, R_co]):
         title: str | None = None,
         retry: Retry | RetryDict | int | None = None,
         timeout: Timeout | TimeoutDict | timedelta | float | None = None,
+        idle_timeout: timedelta | float | None = None,
         raises: tuple[type[Exception], ...] | None = None,
         at_most_once: bool | None = None,
         codec: StepCodec[Any] | None = None,
@@ -186,6 +188,7 @@ def step(
     title: str | None = None,
     retry: Retry | RetryDict | int | None = None,
     timeout: Timeout | TimeoutDict | timedelta | float | None = None,
+    idle_timeout: timedelta | float | None = None,
     raises: tuple[type[Exception], ...] = (),
     at_most_once: bool = False,
     codec: StepCodec[Any] | None = None,
@@ -209,6 +212,8 @@ def step(function: Any = None, /, **options: Any) -> Any:
         title: a template that describes each call to people, such as ``"load {path}"``.
         retry: the number of retries, or a `Retry`.
         timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`.
+        idle_timeout: an attempt also times out when it has neither saved a checkpoint nor reported progress for this
+            long: seconds or a timedelta.
         raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
         at_most_once: if a crash, a timeout or a cancel cuts the step off, a person decides whether it runs again.
             Not allowed with retries.
@@ -273,7 +278,7 @@ def _with_options(function: Callable[..., Any], options: StepOptions, /, **chang
 def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., Any]:
     """The same function to call, except in a workflow's own code: `ctx.step` calls the one inside."""
 
-    def check_caller() -> None:
+    def check_caller(args: tuple[Any, ...], kwargs: dict[str, Any]) -> AbstractContextManager[None]:
         __tracebackhide__ = True
         caller = running.get()
         if isinstance(caller, OwnCode):
@@ -282,22 +287,23 @@ def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., 
             caller._note_limited_call(options.name, options.limit)
         if caller is not None and caller._watches_direct_calls:
             caller._note_direct_call(getattr(function, "__name__", options.name), options_in_force(options))
+        return nullcontext() if caller is None else DirectCall(options.name, args, kwargs).executing()
 
     if inspect.iscoroutinefunction(function):
 
         @functools.wraps(function)
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             __tracebackhide__ = True
-            check_caller()
-            return await function(*args, **kwargs)
+            with check_caller(args, kwargs):
+                return await function(*args, **kwargs)
 
         return call_async
 
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
         __tracebackhide__ = True
-        check_caller()
-        return function(*args, **kwargs)
+        with check_caller(args, kwargs):
+            return function(*args, **kwargs)
 
     return call
 

@@ -27,6 +27,7 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "INHERITED_CHARACTERS": e.InvalidOptionError,
     "LABEL_VALUE_CHARACTERS": e.InvalidOptionError,
     "TITLE_CHARACTERS": _CUT,
+    "CHECKPOINT_BYTES": e.LimitExceededError,
     "ARGUMENTS_BYTES": "Long texts, lists and objects are shortened, and end in `…`.",
     "LOG_LINES_PER_RUN": _DROPPED,
     "LOG_BYTES_PER_RUN": _DROPPED,

@@ -202,7 +202,7 @@ def test_every_table_is_strict() -> None:
     runs = ("runs", "journal", "requests", "logs", "hooks", "workers", "ended_runs", "labels", "inboxes")
     outside = ("messages", "taken", "schedules", "deleted_ticks", "receivers", "parts", "large_values", "large_uses")
     told = ("webhooks", "deliveries", "devices", "reach", "addresses", "notifications")
-    limits = ("deleted_starts", "joined_keys", "step_limits", "step_waits", "step_slots")
+    limits = ("deleted_starts", "joined_keys", "step_limits", "step_waits", "step_slots", "checkpoints")
     books = ("users", "tokens", "sessions", "links", "replies", "audit", "audit_texts", "settings")
     assert {row[1]: row[5] for row in tables} == dict.fromkeys(
         (*runs, "kept_parts", *outside, *told, *limits, *books), 1

@@ -2,13 +2,45 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Awaitable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, Final, NamedTuple
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 
-_OPTIONS: Final = ("limit", "retry", "timeout", "at_most_once", "transaction", "process", "raises", "queue", "budget")
+_OPTIONS: Final = (
+    "limit", "retry", "timeout", "idle_timeout", "at_most_once", "transaction", "process", "raises", "queue", "budget"
+)  # fmt: skip
 """The options that govern how a call executes."""
 _EARLIER_RUNS: Final = "If earlier runs may continue or be retried, keep the old call for them with ctx.patched"
+
+
+class DirectCall(NamedTuple):
+    """A step or task that the code of a step calls as a plain function."""
+
+    name: str
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+
+    @contextmanager
+    def executing(self) -> Iterator[None]:
+        """Make it the `direct_call` within the block."""
+        token = direct_call.set(self)
+        try:
+            yield
+        finally:
+            direct_call.reset(token)
+
+    async def awaiting(self, result: Awaitable[Any]) -> Any:
+        """Make it the `direct_call` while its coroutine executes."""
+        __tracebackhide__ = True
+        with self.executing():
+            return await result
+
+
+direct_call: ContextVar[DirectCall | None] = ContextVar("osprotocol_direct_call", default=None)
+"""The innermost that executes here. It has no checkpoint of its own, and must not use that of the step."""
 
 
 def options_in_force(*sources: object, queue: str = DEFAULT_QUEUE) -> list[str]:

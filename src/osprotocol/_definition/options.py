@@ -52,6 +52,7 @@ class StepOptions:
         name: the step's name in the journal; the function's name by default.
         retry: None means one try.
         timeout: the time limit of each try.
+        idle_timeout: the time that a try may go without saving a checkpoint or reporting progress.
         raises: exception types that are raised as themselves instead of as `StepFailedError`.
         at_most_once: the intent is committed first, and the step is never retried automatically.
         codec: stores its results and errors; None for JSON of the declared type.
@@ -73,6 +74,7 @@ class StepOptions:
     transaction: TransactionSource | None = None
     ignore_changes: tuple[str, ...] = ()
     limit: Limit | None = None
+    idle_timeout: Timeout | None = None
 
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:
@@ -87,6 +89,8 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
         options["retry"] = _retry(given["retry"], "step.retry")
     if "timeout" in given:
         options["timeout"] = timeout_of(given["timeout"], "step.timeout")
+    if (idle_ms := span_ms(given.get("idle_timeout"), "step.idle_timeout", least=1)) is not None:
+        options["idle_timeout"] = Timeout(ms=idle_ms)
     raises = given.get("raises", ())
     if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")

@@ -39,6 +39,8 @@ LABEL_VALUE_CHARACTERS: Final = 256
 """The value of a label."""
 TITLE_CHARACTERS: Final = 120
 """The title of a run or step."""
+CHECKPOINT_BYTES: Final = 65_536
+"""The checkpoint of a step, as JSON."""
 ARGUMENTS_BYTES: Final = 4_096
 """The arguments of a failed step in its event, as JSON."""
 LOG_LINES_PER_RUN: Final = 10_000

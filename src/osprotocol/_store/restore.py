@@ -66,6 +66,7 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
     if not marker["after"]:
         transaction.execute("put_setting", _PERIOD, encode({**marker, "until": transaction.now}))
         _warn(transaction.execute, marker)  # an earlier release may have made the backup
+        transaction.execute("delete_all_checkpoints")  # the original may have undone their work since
     keys = transaction.keys("under_way", marker["after"], max(marker["at"], marker.get("newest", 0)), _AT_ONCE)
     transaction.preload(keys)
     transaction.prefetch("requests_of_run", ((key,) for key in keys))

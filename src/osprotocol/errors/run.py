@@ -173,15 +173,25 @@ class StepFailedError(RunError):
 
 
 class StepTimedOutError(RunError, TimeoutError):
-    """An attempt of a step ran longer than the step's timeout."""
+    """An attempt of a step ran longer than the step's `timeout`, or showed no progress within its `idle_timeout`."""
 
     code = "step-timed-out"
-    _text = "step {step!r} ran longer than {timeout_ms} ms" + _wording.RUN_SUFFIX
+    _is_idle = False
 
     def __init__(self, run_id: str, step: str, timeout_ms: int) -> None:
         super().__init__(run_id, step, timeout_ms)
         self.args = (run_id, step, timeout_ms)  # Python's own TimeoutError takes a third one for a file name
         self.step, self.timeout_ms = step, timeout_ms
+
+    @classmethod
+    def _idle(cls, run_id: str, step: str, timeout_ms: int) -> StepTimedOutError:
+        error = cls(run_id, step, timeout_ms)
+        error._is_idle = True
+        return error
+
+    def __str__(self) -> str:
+        problem = "saved no checkpoint and reported no progress for" if self._is_idle else "ran longer than"
+        return f"step {self.step!r} {problem} {self.timeout_ms} ms{_wording.RUN_SUFFIX.format_map(vars(self))}"
 
 
 class StepCrashedError(RunError):

@@ -49,6 +49,7 @@ _DELETE_QUERIES = (
     "delete_taken",
     "delete_parts",
     "delete_kept_parts",
+    "delete_checkpoints_of_run",
     "delete_joined_keys",
     "delete_abandoned_deliveries",
 )

@@ -24,6 +24,7 @@ from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.phases import Phase
+from osprotocol._runtime.core.pools.checkpoints import delete_leftovers
 from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.abandoned_threads import report_running_steps
@@ -74,6 +75,7 @@ class Completer:
         except OSProtocolError as invalid:
             self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
+        delete_leftovers(attempt.journal)
         self._finish(attempt, c.Complete(attempt.claim.epoch, attempt.out.storable(dumped[0])))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
@@ -164,6 +166,7 @@ class Completer:
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
         """End the attempt's chapter, and let the run begin the next."""
         end_open_calls(attempt)
+        delete_leftovers(attempt.journal)
         is_full = self._logs.is_half_full(attempt.claim.key)
         text = attempt.out.storable(ended.data)
 

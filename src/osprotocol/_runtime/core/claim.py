@@ -55,6 +55,9 @@ class Owner(Protocol):
     def kill_steps(self, tasks: Container[object]) -> None:
         """Kill the processes of the steps that these tasks execute, and block until they are dead."""
 
+    def store_checkpoints(self, claim: Claim, /) -> None:
+        """Write the last checkpoints of the steps that execute for a run, which is about to leave this worker."""
+
 
 class Claim:
     """A worker's claim on a run. Every part of the attempt reads it.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 
 from osprotocol._lifecycle import commands as c
@@ -10,9 +11,11 @@ from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.calls.describe import Arguments, CallArguments, DescribedStep, copied, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.pools.checkpoints import Checkpoints
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details, with_names
+from osprotocol._store.checkpoints import CheckpointOwner
 from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
@@ -27,10 +30,11 @@ class StepCall(DescribedStep):
         title: the title that people see, if its function declares one.
         bookmarks: of its iterators, if it may be tried again.
         remark: a note to append to the message of its failure.
+        checkpoints: None until it has loaded or saved one.
         is_unstarted: it runs at most once, and was stopped before its function was called.
     """
 
-    __slots__ = ("attempt", "bookmarks", "branch", "is_unstarted", "key", "remark", "title")
+    __slots__ = ("attempt", "bookmarks", "branch", "checkpoints", "is_unstarted", "key", "remark", "title")
 
     def __init__(self, attempt: Attempt, branch: Branch, definition: StepDefinition, arguments: Arguments) -> None:
         DescribedStep.__init__(self, attempt.caller, branch.next_position(), definition, arguments)
@@ -39,6 +43,7 @@ class StepCall(DescribedStep):
         self.title: str | None = None
         self.remark: str | None = None
         self.bookmarks: Bookmarks | None = None
+        self.checkpoints: Checkpoints | None = None
         self.is_unstarted = False
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
@@ -117,6 +122,19 @@ class StepCall(DescribedStep):
             attempt.out.set_retrying(self.position, None)
         if originals is not None and not attempt.claim.is_over:
             originals.warn_of_changes(attempt, self.branch, self.name)
+
+    @property
+    def checkpoint_owner(self) -> CheckpointOwner:
+        """What tells its checkpoint from those of other calls."""
+        key = self.key or f"{self.attempt.claim.state.root_of_steps}:{self.position}"
+        identity = self.fingerprint.identity
+        surroundings = "" if identity is None else identity.held + identity.attributes
+        return CheckpointOwner(key, self.position, self.name, self.arguments.digest, surroundings)
+
+    def begin_checkpoints(self, loaded: Mapping[str, str]) -> Checkpoints:
+        """Set `checkpoints`, and return it."""
+        self.checkpoints = Checkpoints(self.attempt.journal, self.checkpoint_owner, loaded)
+        return self.checkpoints
 
     def redefine(self, definition: StepDefinition, key: str | None = None) -> None:
         """Execute a stand-in or a wrapper of its function, perhaps with another idempotency key."""

@@ -31,6 +31,9 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.retry import RetryLater
 
+_IDLE_MS = "idleTimeoutMs"
+"""The field in which the failure of a step has the idle timeout that ended its last try."""
+
 
 def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
     """Return the record of the error with which a step fails for good."""
@@ -68,6 +71,8 @@ def _facts_of(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]
         info["terminal"] = True
     if isinstance(error, RetryLater):
         info[RETRY_AFTER] = error.after_ms
+    if isinstance(error, StepTimedOutError) and error._is_idle:
+        info[_IDLE_MS] = error.timeout_ms
     return info
 
 
@@ -89,8 +94,8 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     if options.codec is not None and "own" in info:
         what = f"error of step {call.name}"
         failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])
-    if failure is None and info.get("code") == StepTimedOutError.code and options.timeout is not None:
-        failure = StepTimedOutError(run_id, call.name, options.timeout.ms)
+    if failure is None and info.get("code") == StepTimedOutError.code:
+        failure = _timeout_error(call, run_id, info)
     if failure is None:
         failure = StepFailedError(run_id, call.name, info["type"], info["message"], info["attempts"], call.position)
         if is_old:
@@ -103,6 +108,14 @@ def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None 
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
     note_items(failure, items_in(info.get("details")))
     return failure
+
+
+def _timeout_error(call: StepCall, run_id: str, info: dict[str, Any]) -> StepTimedOutError | None:
+    """Return the error of a step that has timed out; None if it has no timeout, and only passed such an error on."""
+    if _IDLE_MS in info:
+        return StepTimedOutError._idle(run_id, call.name, info[_IDLE_MS])
+    timeout = call.definition.options.timeout
+    return None if timeout is None else StepTimedOutError(run_id, call.name, timeout.ms)
 
 
 def _record_of_declared(error: Exception, declared: tuple[type[Exception], ...], lost: list[str]) -> dict[str, Any]:

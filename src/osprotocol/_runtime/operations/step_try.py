@@ -11,12 +11,9 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any
 
-from osprotocol._foundation import debugger
-from osprotocol._foundation.clock import US_PER_MS, Timer
 from osprotocol._foundation.tasks import within
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.driver import Stall
+from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
@@ -30,6 +27,7 @@ from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_retries import has_error_callbacks
 from osprotocol._runtime.operations.step_start import withdraw_start
+from osprotocol._runtime.operations.step_timeouts import TryTimer
 from osprotocol._runtime.signals import StoppedEarly, Unwind
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import encode
@@ -41,48 +39,6 @@ from osprotocol.errors import (
 from osprotocol.workflow import running
 
 _NOT_STARTED = object()
-_LATE_US = 100 * US_PER_MS
-"""A timer that fires later than this has waited for a blocked loop."""
-
-
-class _TryTimer:
-    """The timeout of one try. It cancels the branch that waits for the step, unless that returned in time."""
-
-    def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: Stall) -> None:
-        self.ms = ms
-        self._step, self._branch, self._blocked_s = step, branch, stall.blocked_s
-        self._timer: Timer | None = None
-        self._due_at, self._may_extend = 0, step.slots is None
-
-    def start(self) -> None:
-        """Start the timer, as the function starts."""
-        clock = self._step.run.owner.clock
-        self._blocked_s[self._branch] = 0.0
-        self._last_stop = debugger.last_stop()
-        self._due_at = clock.now() + self.ms * US_PER_MS
-        self._timer = clock.call_at(self._due_at, self._fire)
-
-    def cancel(self) -> None:
-        """Stop the timer, as the try has ended."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-            del self._blocked_s[self._branch]
-
-    def _fire(self) -> None:
-        if self._step.returned_at is not None and self._step.returned_at <= self._due_at:
-            return
-        if debugger.is_stopped() or debugger.last_stop() != self._last_stop:
-            self.start()  # a retry would execute the step a second time, beside the one at the breakpoint
-            return
-        is_own_fault = self._blocked_s[self._branch] * 1_000 > self.ms / 2
-        if self._may_extend and not is_own_fault and self._step.run.owner.clock.now() - self._due_at > _LATE_US:
-            self._may_extend = False  # an async step cannot return while the loop is blocked
-            self.start()
-            return
-        self._step.time_out(self.ms)
-        assert self._branch.task is not None
-        self._branch.task.cancel()
 
 
 class Ending(Enum):
@@ -102,8 +58,8 @@ class Try:
     """
 
     __slots__ = (
-        "_call", "_has_thread", "_is_cleanup", "_is_discarded", "_number", "_slots", "abandoned_thread", "started_at",
-        "step",
+        "_call", "_has_thread", "_has_timeout", "_is_cleanup", "_is_discarded", "_number", "_slots", "abandoned_thread",
+        "started_at", "step",
     )  # fmt: skip
 
     def __init__(self, call: StepCall, slots: Slots | None, number: int) -> None:
@@ -113,6 +69,8 @@ class Try:
         self._is_cleanup = call.attempt.cancellation.is_delivered
         self.abandoned_thread: asyncio.Future[Any] | None = None
         self._has_thread = self._is_discarded = False
+        options = call.definition.options
+        self._has_timeout = options.timeout is not None or options.idle_timeout is not None
 
     # --------------------------------------------------------------- the verdict
 
@@ -210,10 +168,10 @@ class Try:
             if timer is not None:
                 timer.cancel()
             attempt.end_step(branch, step, has_failed=outcome is None and not self.is_cancelled)
+            if outcome is None or self.is_cancelled:
+                step.store_checkpoint()
 
-    def _begin(
-        self, enter_span: Callable[[], None] | None
-    ) -> tuple[RunningStep, _TryTimer | None, contextvars.Context]:
+    def _begin(self, enter_span: Callable[[], None] | None) -> tuple[RunningStep, TryTimer | None, contextvars.Context]:
         """Register the step as running. Return it with its timer and its context variables."""
         call = self._call
         attempt, definition = call.attempt, call.definition
@@ -232,7 +190,7 @@ class Try:
             self._slots,
             None if timeout is None else timeout.ms,
         )
-        timer = None if timeout is None else _TryTimer(step, call.branch, timeout.ms, attempt.worker.stall)
+        timer = TryTimer(step, call.branch, definition.options, attempt.worker.stall) if self._has_timeout else None
         attempt.begin_step(call.branch, step)
         variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
         variables.run(running.set, step)
@@ -272,7 +230,7 @@ class Try:
             raise StoppedEarly from None
         raise RuntimeError(f"the step cancelled itself: {error}") from error
 
-    async def _wait_if_terminated(self, step: RunningStep, timer: _TryTimer | None, error: Exception) -> None:
+    async def _wait_if_terminated(self, step: RunningStep, timer: TryTimer | None, error: Exception) -> None:
         """Delay the verdict on a try whose subprocess may have got a deploy's SIGTERM before the worker."""
         if not may_come_from_sigterm(error) or self.ending(error) is Ending.CUT_OFF:
             return
@@ -296,7 +254,7 @@ class Try:
     async def _in_thread(self, step: RunningStep, variables: contextvars.Context) -> Any:
         """Run a synchronous function in a thread. If the wait is cancelled, the thread is abandoned."""
         attempt = self._call.attempt
-        if self._call.definition.options.timeout is not None:
+        if self._has_timeout:
             attempt.worker.threads.hurry_next()
         call_function = self._call_with_django if DJANGO in sys.modules else self._call_function
         future = attempt.worker.loop.run_in_executor(attempt.worker.threads, partial(call_function, step, variables))
@@ -333,7 +291,7 @@ class Try:
                 raise RuntimeError(f"the step raised StopIteration({error.value!r})") from error
             raise
         finally:
-            if definition.options.timeout is not None and not isinstance(value, Coroutine):
+            if self._has_timeout and not isinstance(value, Coroutine):
                 step._note_return()
             del threads.busy_since[thread]
             if step.is_told_to_stop:
@@ -389,7 +347,7 @@ class Try:
 
 
 async def _in_process(
-    call: StepCall, current: RunningStep, timer: _TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
+    call: StepCall, current: RunningStep, timer: TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[bytes, Any]:
     from osprotocol._runtime.operations.step_process import execute_in_process  # most workers never need it
 

@@ -24,6 +24,7 @@ from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_checkpoint import load_checkpoint
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
 from osprotocol._runtime.operations.step_limit import (
     LimitedTries,
@@ -70,6 +71,8 @@ async def execute_step(
     call.prepare_records(recorded)
     try:
         earlier = await reuse_earlier_work(call, recorded)
+        if earlier.outcome is None and attempt.history.markers.stored:
+            await load_checkpoint(call)
     except BaseException:
         leave_earlier_queue(call)  # it was stopped before it could ask again
         raise
@@ -175,6 +178,8 @@ async def execute_tries(call: StepCall, failures: int) -> Any:
                 await _end_cancelled(call, outcome)
             if call.branch.group is not None:
                 await attempt.await_turn(call.branch, outcome)
+            if call.checkpoints is not None:
+                call.checkpoints.delete()
             await attempt.journal.conclude(call.branch, outcome)
             return result
         # Outside the handler, so that the error is released, and the workflow's has no `__context__`, as on replay.

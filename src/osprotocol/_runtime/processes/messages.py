@@ -18,7 +18,7 @@ Event: TypeAlias = tuple[Any, ...]
 """From a step process: what happened, the number of the call or None, and the details. The kinds:
 
 ``began``, ``returned`` and ``raised`` for the function, ``record`` for `logging`, and ``log``, ``progress``, ``spend``,
-``part``, ``wait`` and ``callback_url`` for `current_step()`. Only the last one gets an answer.
+``checkpoint``, ``part``, ``wait`` and ``callback_url`` for `current_step()`. Only the last one gets an answer.
 """
 
 
@@ -64,6 +64,8 @@ class Request(NamedTuple):
         starters: those of the step's run.
         span: the context of the step's span and the attributes for its children, if the worker traces.
         target: the worker's database.
+        checkpoint: the JSON of the step's checkpoint, if it has one.
+        checkpoint_conflict: why the options of the step rule one out, if they do.
         only_loads: the process imports what the payload names, and does not call the function.
     """
 
@@ -80,6 +82,8 @@ class Request(NamedTuple):
     labels: str
     target: Target | None
     only_loads: bool = False
+    checkpoint: str | None = None
+    checkpoint_conflict: str | None = None
 
 
 def frame(message: object) -> bytes:

@@ -16,10 +16,12 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.packages import application_packages
 from osprotocol._foundation.root_handler import RootHandler, watch_logging
 from osprotocol._runtime import own_logging
+from osprotocol._runtime.checkpoint_checks import check_may_use_checkpoint, dump_checkpoint
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
 from osprotocol._runtime.step_hooks import named_arguments
+from osprotocol._values.json import decode
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
 from osprotocol.errors import ForkedProcessError, StepTimedOutError
@@ -98,6 +100,7 @@ class ProcessStep(CurrentStep):
         self.name = request.name
         self._key = request.idempotency_key
         self._run_id, self._run_labels, self._run_starters = request.run_id, request.labels, request.starters
+        self._checkpoint, self._checkpoint_conflict = request.checkpoint, request.checkpoint_conflict
         self._cancelled = threading.Event()
         self._progress_lock = threading.RLock()
         self._unsent: tuple[int, int, str | None] | None = None
@@ -132,6 +135,19 @@ class ProcessStep(CurrentStep):
 
     def callback_url(self, name: str) -> str:
         return str(self._events.ask("callback_url", self.number, pack_fields({"name": name})))
+
+    @property
+    def checkpoint(self) -> Any:
+        check_may_use_checkpoint(self.name, self._checkpoint_conflict, self.call)
+        return decode(self._checkpoint)
+
+    def save_checkpoint(self, value: Any) -> None:
+        check_may_use_checkpoint(self.name, self._checkpoint_conflict, self.call)
+        if self._events.is_forked:
+            raise ForkedProcessError()
+        self._checkpoint = dump_checkpoint(self.name, value)
+        # Each is sent at once, unlike progress: a crash, or a hang that holds the GIL, must not lose it.
+        self._events.send("checkpoint", self.number, self._checkpoint)
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         progress = int(current), int(total), None if message is None else str(message)[: limits.TEXT_CHARACTERS]

@@ -71,6 +71,17 @@ class FirstStep:
 
 
 @dataclass(frozen=True)
+class SavesCheckpoints:
+    """A step of this name has stored a checkpoint, so its calls look for one. The value is the epoch of that claim."""
+
+    step: str
+
+    @property
+    def name(self) -> str:
+        return f"osprotocol checkpoints {self.step}"
+
+
+@dataclass(frozen=True)
 class DeclinedPatch:
     """`ctx.patched` answered False here, although the run had not passed this position."""
 
@@ -223,6 +234,7 @@ Marker: TypeAlias = (
     | UnreadAnswer
     | QuestionedRejection
     | FirstStep
+    | SavesCheckpoints
     | DeclinedPatch
     | OldCode
     | HostedJob
@@ -265,6 +277,8 @@ def parse_marker(name: str) -> Marker | None:
     if not is_marker(name):
         return None
     match name.removeprefix(_PREFIX).split(" "):
+        case ["checkpoints", *words]:
+            return SavesCheckpoints(" ".join(words))
         case ["declined", patch]:
             return DeclinedPatch(patch)
         case ["old", patch]:

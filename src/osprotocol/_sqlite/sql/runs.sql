@@ -42,6 +42,8 @@
 --               left that order, and room is kept for it until `reserved_until`; see _engine/runs/step_queue.py.
 -- step_slots    The tries that execute under such a limit. A row belongs to its worker, and may outlast its run.
 --               `awaited_run` is the id of a run for which the step's code has been waiting for a while.
+-- checkpoints   How far each unfinished step has got, by its idempotency key. `event` is the newest of its run at the time:
+--               what has run since may have undone the work. See _store/checkpoints.py for the other columns.
 -- joined_keys   The idempotency key of each start that joined another run, for as long as that run exists.
 -- messages      Append-only, until they are older than a week and than the work of every run that can still execute.
 --               `sent_as` stands for the id that the sender gave to it: with the same topic, it is the same message.
@@ -412,6 +414,22 @@ CREATE TABLE step_slots (
 ) STRICT;
 CREATE INDEX step_slots_line ON step_slots (line);
 CREATE INDEX step_slots_worker ON step_slots (worker);
+
+CREATE TABLE checkpoints (
+  step_key TEXT NOT NULL,
+  call_key TEXT NOT NULL,
+  run INTEGER NOT NULL,
+  epoch INTEGER NOT NULL,
+  event INTEGER NOT NULL,
+  position TEXT NOT NULL,
+  step TEXT NOT NULL,
+  arguments TEXT NOT NULL,
+  surroundings TEXT NOT NULL,
+  saved_at INTEGER NOT NULL,
+  value TEXT NOT NULL,
+  PRIMARY KEY (step_key, call_key)
+) STRICT;
+CREATE INDEX checkpoints_run ON checkpoints (run);
 
 CREATE TABLE joined_keys (
   workflow TEXT NOT NULL,

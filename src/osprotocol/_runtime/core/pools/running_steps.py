@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -21,9 +21,11 @@ from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import SPENT, amounts
+from osprotocol._runtime.checkpoint_checks import check_may_use_checkpoint, conflict_with_checkpoints, dump_checkpoint
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.map_progress import Progress
+from osprotocol._runtime.core.pools.checkpoints import Checkpoints
 from osprotocol._runtime.core.pools.parts import LiveParts, StepParts
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.replay.interruptions import RunningCall, digest_for
@@ -32,7 +34,7 @@ from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import ErrorLog
-from osprotocol._values.json import encode
+from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
 from osprotocol.errors import OSProtocolError, StepTimedOutError
@@ -48,8 +50,8 @@ _SHARE = 200
 _STEPS_PER_EVENT = 100
 _LOOP_TIMEOUT_S = 10.0
 """A step's thread waits no longer for the event loop, which may be about to end."""
-_spending = threading.Lock()
-"""Held while an amount is added, from whichever thread."""
+_ending = threading.Lock()
+"""Held while a try ends, and while any thread adds an amount or a checkpoint, which its end has to record."""
 
 
 _UNRECORDED = Progress(-1)
@@ -62,8 +64,10 @@ class Described(Protocol):
     definition: StepDefinition
     key: str | None
     title: str | None
+    checkpoints: Checkpoints | None
 
     def entry(self, type: str) -> c.Entry: ...
+    def begin_checkpoints(self, loaded: Mapping[str, str]) -> Checkpoints: ...
 
 
 class _StopSignal(threading.Event):
@@ -104,12 +108,14 @@ class RunningStep(CurrentStep):
         awaited: the ids of the runs that its code waits for.
         slots: the pool of which it holds a slot; None on the event loop.
         returned_at: when the function returned or raised in its thread or process, for its timeout.
+        active_at: when its code last saved a checkpoint or reported progress; 0 if it has not.
         timeout_error: set when its timeout has expired.
         is_stopped: see `stop`.
     """
 
     _cancelled: _StopSignal | None = None
-    _has_warned_of_direct_call = False
+    _has_warned_of_direct_call = _is_left = False
+    active_at = 0
     on_limited_call: Callable[[str, Limit], None] | None = None
     """Set by an agent's adapter. It is called before the code calls a limited step as a plain function."""
 
@@ -203,9 +209,9 @@ class RunningStep(CurrentStep):
         """Take the idempotency key from an adapter, whose keys do not follow its steps."""
         self._find_key = find_key
 
-    def time_out(self, ms: int) -> None:
-        """Note that its timeout has expired, and tell its code."""
-        self.timeout_error = StepTimedOutError(self.run.id, self.name, ms)
+    def time_out(self, ms: int, *, is_idle: bool = False) -> None:
+        """Note that its timeout or idle timeout has expired, and tell its code."""
+        self.timeout_error = (StepTimedOutError._idle if is_idle else StepTimedOutError)(self.run.id, self.name, ms)
         self.cancelled.set()
 
     def stop(self) -> None:
@@ -265,7 +271,55 @@ class RunningStep(CurrentStep):
         worker.on_loop(read)  # the step may run in a thread, and this reader belongs to the loop
         return url.result(_LOOP_TIMEOUT_S)
 
+    @property
+    def checkpoint(self) -> Any:
+        check_may_use_checkpoint(self.name, self.checkpoint_conflict, self.call)
+        return decode(self.checkpoint_json)
+
+    @property
+    def checkpoint_json(self) -> str | None:
+        """The JSON of its checkpoint; None if it has none."""
+        checkpoints = self._described.checkpoints
+        return None if checkpoints is None else checkpoints.get(self._call_key)
+
+    @property
+    def checkpoint_conflict(self) -> str | None:
+        """Why its options rule out a checkpoint; None if they do not."""
+        return conflict_with_checkpoints(self._described.definition.options)
+
+    @property
+    def _call_key(self) -> str:
+        return "" if self._find_key is None else self._find_key()
+
+    def save_checkpoint(self, value: Any) -> None:
+        check_may_use_checkpoint(self.name, self.checkpoint_conflict, self.call)
+        if not self.keep_checkpoint(dump_checkpoint(self.name, value)):
+            # All that an abandoned thread does from here on, the next try does again.
+            raise asyncio.CancelledError(f"this try of step {self.name!r} is over")
+
+    def keep_checkpoint(self, json: str) -> bool:
+        """Save checked JSON, from any thread. Return False if the try is over: the next one has the checkpoint."""
+        call_key = self._call_key
+        with _ending:
+            if self._is_over or self._is_left or self.run.is_over:
+                return False
+            (self._described.checkpoints or self._described.begin_checkpoints({})).save(call_key, json)
+        self.active_at = self.run.owner.clock.now()
+        return True
+
+    def store_checkpoint(self) -> None:
+        """Write its checkpoint, if that has changed."""
+        if self._described.checkpoints is not None:
+            self._described.checkpoints.store()
+
+    def leave(self) -> None:
+        """Write its last checkpoint, because its run is about to leave the worker."""
+        with _ending:
+            self._is_left = True
+        self.store_checkpoint()
+
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
+        self.active_at = self.run.owner.clock.now()
         text = None if message is None else str(message)[: limits.TEXT_CHARACTERS]
         self.progress = Progress(int(current), int(total), text)
         if not self._is_reporting:  # a thread in a tight loop must not flood the event loop
@@ -287,7 +341,7 @@ class RunningStep(CurrentStep):
 
     def add_spent(self, more: tuple[int, int]) -> None:
         """Add checked amounts: parts of a dollar, and tokens."""
-        with _spending:
+        with _ending:
             if not self._is_over:
                 self._spent = self._spent[0] + more[0], self._spent[1] + more[1]
                 return
@@ -298,7 +352,7 @@ class RunningStep(CurrentStep):
         del self._steps.steps[self]
         if self.parts is not None:
             (self._steps.parts.discard if has_failed else self._steps.parts.end)(self.parts)
-        with _spending:
+        with _ending:
             self._is_over = True
         if self._spent == (0, 0):
             return
@@ -390,7 +444,7 @@ class RunningSteps:
         if step.run.workflow._keeps_stream:
             self.parts.begin(StepParts(step.journal, *step.ref, step.attempt))
         if self._timer is None:
-            self._timer = step.run.owner.loop.call_later(_CHECK_INTERVAL_S, self._record_long_steps)
+            self._timer = step.run.owner.loop.call_later(_CHECK_INTERVAL_S, self._on_timer)
 
     def send(self, step: RunningStep) -> None:
         """Schedule a write of a step's parts, unless they come from the thread of a step that was abandoned."""
@@ -400,6 +454,11 @@ class RunningSteps:
     def of(self, run: int) -> list[RunningStep]:
         """Return the running steps of a run."""
         return [step for step in self.steps if step.run.key == run and not step.run.is_over]
+
+    def leave(self, run: Claim) -> None:
+        """Write the last checkpoints of a run that is about to leave the worker."""
+        for step in self.of(run.key):
+            step.leave()
 
     def record_now(self, steps: Iterable[RunningStep]) -> None:
         """Record the steps of workflows that may be cut off, unless the journal has them."""
@@ -411,9 +470,15 @@ class RunningSteps:
             for first in range(0, len(own), _STEPS_PER_EVENT):
                 own[0].journal.out.send(_report(own[first : first + _STEPS_PER_EVENT]))
 
+    def _on_timer(self) -> None:
+        """Store how far the steps have got, in one commit for all runs."""
+        self._timer = asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, self._on_timer) if self.steps else None
+        for step in list(self.steps):
+            step.store_checkpoint()
+        self._record_long_steps()
+
     def _record_long_steps(self) -> None:
-        """Record the long-running steps and their progress, in one commit for all runs."""
-        self._timer = None
+        """Record the long-running steps and their progress."""
         now = self._clock.now()
         changed: dict[Claim, list[RunningStep]] = {}
         since: dict[Claim, int] = {}
@@ -434,8 +499,6 @@ class RunningSteps:
                 commands.append((run.key, _report(steps[:_STEPS_PER_EVENT])))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
-        if self.steps:
-            self._timer = asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, self._record_long_steps)
 
 
 def _report(steps: list[RunningStep]) -> c.Record:

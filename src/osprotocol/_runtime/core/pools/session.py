@@ -90,6 +90,8 @@ class Session:
             step.run_id,
             step._labels,
             self._target,
+            checkpoint=step.checkpoint_json,
+            checkpoint_conflict=step.checkpoint_conflict,
         )
         return await self._exchange(request, step)
 
@@ -191,6 +193,8 @@ def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
             step.log(unpack_fields(details[0])["message"], **unpack_fields(details[1]))
         case "progress":
             step.report_progress(*details)
+        case "checkpoint":
+            step.keep_checkpoint(details[0])
         case "wait":
             step._note_wait(*details)
         case "spend":

@@ -15,6 +15,7 @@ from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.matching import replay_outcome
 from osprotocol._runtime.operations.sagas.block import Undo
 from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_checkpoint import load_checkpoint
 from osprotocol._runtime.operations.step_failures import record_of_failure
 from osprotocol._runtime.operations.step_reuse import EarlierWork, reuse_earlier_work
 from osprotocol._runtime.operations.steps import execute_tries
@@ -78,6 +79,7 @@ class UndoCall(StepCall):
         earlier = EarlierWork() if begun is None else await reuse_earlier_work(self, begun)
         if earlier.outcome is not None:
             return
+        await load_checkpoint(self)
         originals = self.watch_arguments()
         try:
             await execute_tries(self, earlier.failures)

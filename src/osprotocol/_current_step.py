@@ -1,0 +1,171 @@
+"""`CurrentStep`: what a step knows of itself, and how it reports to its run."""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._definition import transactions
+from osprotocol._lifecycle.labels import RunLabels
+from osprotocol.errors import InvalidOptionError
+
+if TYPE_CHECKING:
+    from decimal import Decimal
+
+    from osprotocol.protocol.limit import Limit
+
+
+class CurrentStep(ABC):
+    """The step that is running. Returned by `current_step`.
+
+    Attributes:
+        attempt: the number of the current attempt of the step, from 1.
+        name: the name of the step, or of the task.
+    """
+
+    attempt: int
+    name: str
+
+    @property
+    def run_id(self) -> str:
+        """The id of the step's run. `retry()` and `fork()` start a run with a new one."""
+        raise NotImplementedError
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """A copy of the labels of the step's run."""
+        return RunLabels.parse(self._labels).user
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        """The arguments of the call by the names of their parameters, including defaults."""
+        raise NotImplementedError
+
+    def _note_wait(self, run_id: str, is_waiting: bool) -> None:  # noqa: B027 - a user's stand-in needs none
+        """Note that the step's code begins or ends a wait for another run."""
+
+    @property
+    def _watches_direct_calls(self) -> bool:
+        """Whether a direct call could lead to a warning."""
+        return False
+
+    def _note_limited_call(self, name: str, limit: Limit) -> None:  # noqa: B027 - a user's stand-in needs none
+        """Note that the step's code calls a step or task as a plain function, so that its limit does not apply."""
+
+    def _note_direct_call(self, name: str, lost: list[str]) -> None:  # noqa: B027 - a user's stand-in needs none
+        """Note that the step's code calls a step, task or workflow as a plain function, without these options."""
+
+    @property
+    def _starters(self) -> tuple[str, ...]:
+        """Who started the run."""
+        return ()
+
+    @property
+    def _labels(self) -> str:
+        """The run's labels as they are stored."""
+        return "{}"
+
+    @property
+    @abstractmethod
+    def idempotency_key(self) -> str:
+        """An idempotency key for external services: the same for every attempt of the step, even after `retry()`."""
+
+    @property
+    @abstractmethod
+    def cancelled(self) -> threading.Event:
+        """Set when the run is cancelled or the step times out. You can use it in threads.
+
+        A step that finds it set should raise. Whatever it returns then is discarded, and a retry executes it again.
+        """
+
+    @property
+    def transaction(self) -> Any:
+        """In a step with ``transaction=``: its SQLAlchemy session or Django connection. Do not commit it.
+
+        Raises:
+            InvalidOptionError: the step has no transaction.
+        """
+        found = transactions.current.get()
+        if found is None:
+            raise InvalidOptionError(transactions.OPTION, "is not set for this step; write @step(transaction=...)")
+        return found
+
+    def callback_url(self, name: str) -> str:
+        """Return a callback URL for a service that answers later. What it posts there becomes a message to the run.
+
+        The workflow receives the JSON or form data with ``ctx.wait_for_message(name, Type)``. Duplicate deliveries
+        count only once. Keep the URL secret: anyone who knows it can send the message.
+
+        Raises:
+            NotSupportedError: ``osp serve`` has never been started for this database.
+        """
+        raise NotImplementedError
+
+    @abstractmethod
+    def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
+        """Report the progress of the step. Outside `ctx.map`, a run that reports no progress shows this one."""
+
+    @property
+    def checkpoint(self) -> Any:
+        """The last value that this call of the step has given to `save_checkpoint`, in any attempt; None at first.
+
+        It belongs to the step's idempotency key and arguments. In doubt it is None, so the step starts over: after a
+        fork, a saga's rollback or a restore, or if the same code has run another step since, as in a `finally` block.
+
+        Raises:
+            WorkflowDefinitionError: as for `save_checkpoint`.
+        """
+        raise NotImplementedError
+
+    def save_checkpoint(self, value: Any) -> None:
+        """Save how far the step has got, so that its next attempt continues from there. Call it after the work.
+
+        It returns at once, so you can call it for each item, also in threads. The next attempt may run on another
+        machine, and with newer code: do not point into a local file, or behind rows that are not committed.
+
+        Survives a crash: the last value that was stored, which happens twice a second and when the attempt ends.
+
+        Args:
+            value: JSON data, which is copied. A tuple becomes a list.
+
+        Raises:
+            InvalidValueError: `value` is not JSON data.
+            LimitExceededError: `value` is larger than the limit `CHECKPOINT_BYTES`.
+            WorkflowDefinitionError: the step has `transaction=` or `at_most_once`; or it has called another step or
+                task as a plain function, and this is the code of that.
+            asyncio.CancelledError: the attempt is over, after a timeout, a cancel or a deploy. This stops its thread.
+        """
+        raise NotImplementedError
+
+    def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
+        """Record what the step has spent, for example after each call of a language model. Amounts add up.
+
+        Failed attempts of the step count too. When the `Budget` of the run is spent, the run asks a person before its
+        next step.
+
+        Survives a crash: the amounts, once this attempt of the step has ended.
+
+        Raises:
+            InvalidOptionError: an amount is negative or not a number.
+        """
+        raise NotImplementedError
+
+    @abstractmethod
+    def log(self, message: str, /, **fields: Any) -> None:
+        """Add a line to the run's log, marked with the step's name."""
+
+    def send(self, data: Any) -> None:
+        """Stream data to everyone who is watching the run, for example the next tokens from a language model.
+
+        `Execution.parts` receives it while the step runs. It is not part of the journal: the step's result replaces it.
+        You can call this in threads.
+
+        Args:
+            data: any JSON value, or a value that pydantic can convert to JSON.
+
+        Raises:
+            InvalidValueError: `data` cannot be converted to JSON.
+            LimitExceededError: `data` is larger than the limit `PAYLOAD_BYTES`.
+        """
+        raise NotImplementedError

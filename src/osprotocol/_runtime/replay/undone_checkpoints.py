@@ -1,0 +1,144 @@
+"""Decides whether the work behind a stored checkpoint may have been undone, so that its step has to start over.
+
+Whatever the same line of code has executed since may have done that, such as a `finally` step that drops the table.
+Branches that run beside the step do not count. For a child run, the code of its parents does.
+
+The journals tell, so it does not matter which process, or which release, has executed or retried the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import dropwhile
+from typing import NamedTuple
+
+from osprotocol._foundation.clock import to_iso
+from osprotocol._lifecycle.positions import behind, group_of, host_of, is_beside
+from osprotocol._lifecycle.saga_records import ROLLING_BACK
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.stored.events import CANCEL, COMPLETIONS, LATE
+from osprotocol._store.checkpoints import CheckpointRow
+from osprotocol._store.reader import Reader, last_successor
+from osprotocol._store.rows import event_of_row
+from osprotocol._values.json import decode, reads_stored
+from osprotocol.protocol.events import STEPS_RUNNING
+
+_UNKNOWN = "it is not known what has run since"
+
+
+class _Call(NamedTuple):
+    """A step or child run in a journal. `at` is when it began; for the one with the checkpoint, when that was saved."""
+
+    position: str
+    name: str
+    at: str
+
+
+@reads_stored
+def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunState) -> str | None:
+    """Return why a run must not continue from a checkpoint; None if it may.
+
+    The run has saved it, or is a retry of the one that has.
+    """
+    saver = run if checkpoint.run == run.key else reader.load(checkpoint.run)
+    if saver is None:
+        return _UNKNOWN
+    step = _Call(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
+    return _reason_between(reader, saver, run, step, _work_since(reader, saver, checkpoint.event))
+
+
+def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call, events: list[Event]) -> str | None:
+    """Search the later `events` of the `first` run, its retries up to the `last`, and the code that awaited them."""
+    retries = _retries_between(reader, first, last)
+    if retries is None:
+        return _UNKNOWN
+    for retry in retries:
+        # What precedes its first claim was copied from its source.
+        events += dropwhile(lambda event: event.type != "run.claimed", _work_since(reader, retry, 0))
+    reason = _reason_in(events, call)
+    if reason is None and retries:  # else the first run has not ended, so its parent still waits for it
+        return _reason_in_parents(reader, first, last, call.at)
+    return reason
+
+
+def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at: str) -> str | None:
+    child: RunState | None = first
+    while child is not None and child.parent is None:
+        child = _source_of(reader, child)  # a retry by hand has no parent, but that of its source may continue it
+    if child is None or child.parent is None:
+        return None
+    parent = reader.load(child.parent)
+    if parent is None:
+        return _UNKNOWN
+    events = list(dropwhile(lambda event: not _starts(event, child), _work_since(reader, parent, 0)))
+    newest = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
+    if not events or newest is None:
+        return _UNKNOWN
+    started = events[0]
+    return _reason_between(reader, parent, newest, _Call(started.position or "", started.name or "", saved_at), events)
+
+
+def _starts(event: Event, child: RunState) -> bool:
+    is_at_position = event.type == "child.started" and event.position == child.position
+    return is_at_position and decode(event.value)["runId"] == child.id
+
+
+def _retries_between(reader: Reader, first: RunState, last: RunState) -> list[RunState] | None:
+    """Return the runs after the first up to the last, oldest first; None if the last does not descend from it."""
+    retries: list[RunState] = []
+    run: RunState | None = last
+    while run is not None and run.key != first.key:
+        retries.append(run)
+        run = _source_of(reader, run)
+    return None if run is None else retries[::-1]
+
+
+def _source_of(reader: Reader, run: RunState) -> RunState | None:
+    source = None if run.origin is None else reader.find(decode(run.origin)["runId"])
+    # A later start with the same idempotency key takes the id of a deleted run.
+    return source if source is not None and source.key < run.key else None
+
+
+def _work_since(reader: Reader, run: RunState, event: int) -> list[Event]:
+    return list(map(event_of_row, reader.query("work_since", run.key, event)))
+
+
+# ------------------------------------------------------------- within one journal
+
+
+def _reason_in(events: Iterable[Event], call: _Call) -> str | None:
+    is_cleaning_up = False
+    for event in events:
+        if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
+            return "its saga has rolled back since"
+        if event.type == "run.recovered" and is_cleaning_up:
+            return "a worker was lost in the cleanup after a cancel"  # short steps leave no record then
+        is_cleaning_up = is_cleaning_up or event.type == CANCEL
+        for other in _executed_by(event, call):
+            if _follows(other, call):
+                return f"{other.name} has run since, and may have undone its work"
+    return None
+
+
+def _executed_by(event: Event, call: _Call) -> Iterator[_Call]:
+    """Yield the steps and child runs of which an event says that they were executed."""
+    is_reused = event.type in COMPLETIONS and event.started_at is None
+    began_at = to_iso(event.started_at or event.at)
+    if event.type == STEPS_RUNNING:
+        yield from (_Call(step["key"], step["name"], step["startedAt"]) for step in decode(event.value)["steps"])
+    elif event.type == LATE:
+        # An earlier step that has timed out may end at any time.
+        late = behind([decode(event.value)["key"]], [call.position])
+        yield from (_Call(position, event.name or "", began_at) for position in late)
+    elif event.type.startswith(("step.", "child.")) and not is_reused:
+        yield _Call(event.position or "", event.name or "", began_at)
+
+
+def _follows(other: _Call, call: _Call) -> bool:
+    """Return whether a call that was recorded after the checkpoint belongs to the same line of code."""
+    is_same = (other.position, other.name) == (call.position, call.name)
+    if is_same or is_beside(other.position, call.position):
+        return False
+    host = host_of(call.position)
+    has_no_order = bool(host) and host == host_of(other.position)
+    return other.at >= call.at if has_no_order else True

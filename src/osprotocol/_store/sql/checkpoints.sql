@@ -1,0 +1,36 @@
+-- Named queries for the checkpoints of steps. See queries.sql for the format.
+
+-- name: checkpoints_of_step
+SELECT step_key, call_key, run, epoch, event, position, step, arguments, surroundings, saved_at, value FROM checkpoints
+WHERE step_key = ?;
+
+-- name: checkpoints_of_run
+SELECT step_key, call_key, run, epoch, event, position, step, arguments, surroundings, saved_at, value FROM checkpoints
+WHERE run = ?;
+
+-- A worker that has lost the run does not overwrite what a later one has saved.
+-- name: put_checkpoint
+INSERT INTO checkpoints (step_key, call_key, run, epoch, event, position, step, arguments, surroundings, saved_at, value)
+VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)
+ON CONFLICT (step_key, call_key) DO UPDATE SET
+  run = excluded.run, epoch = excluded.epoch, event = excluded.event, position = excluded.position, step = excluded.step,
+  arguments = excluded.arguments, surroundings = excluded.surroundings, saved_at = excluded.saved_at, value = excluded.value
+WHERE (checkpoints.run, checkpoints.epoch) <= (excluded.run, excluded.epoch);
+
+-- name: delete_checkpoints_of_step
+DELETE FROM checkpoints WHERE step_key = ?;
+
+-- name: delete_checkpoints_of_run
+DELETE FROM checkpoints WHERE run = ?;
+
+-- name: delete_all_checkpoints
+DELETE FROM checkpoints;
+
+-- The events that tell what a run has executed since a checkpoint. Results and errors are left out, as they may be long.
+-- name: work_since
+SELECT number, at, type, NULL, position, name, NULL, started_at,
+  CASE WHEN type IN ('steps.running', 'child.started', 'attempt.late-result') THEN value END, NULL
+FROM journal WHERE run = ? AND number > ? AND type IN (
+  'step.started', 'step.retrying', 'step.completed', 'step.failed', 'steps.running', 'child.started', 'attempt.late-result',
+  'saga.rolling-back', 'cancel.delivered', 'run.claimed', 'run.recovered'
+) ORDER BY number;
