@@ -74,8 +74,9 @@ def test_the_fixture_waits_and_nothing_is_blamed(
     assert "blocked" not in caplog.text
 
 
-async def test_the_timeout_of_a_step_starts_over_after_a_stop():
-    @task(name="debugger.timed", timeout=10)
+@pytest.mark.parametrize("option", ["timeout", "idle_timeout"])
+async def test_the_timeout_of_a_step_starts_over_after_a_stop(option):
+    @task(name="debugger.timed", **{option: 10})
     async def timed() -> None:
         at_prompt(debugger.is_stopped)  # as the watchdog does
         await asyncio.Event().wait()

@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from osprotocol import Workflow, connect
 from tests.cli.terminal import COMMAND, environment
 from tests.patience import PATIENCE_S
@@ -76,6 +78,18 @@ class Site:
 
     def touch(self, name: str) -> None:
         (self.folder / name).touch()
+
+
+ENGINES = ["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)]
+
+
+def site_on(request, folder: Path) -> Site:
+    """Return a site on the engine that a fixture has as its parameter. Its module needs the fixture `server`."""
+    if request.param == "sqlite":
+        return Site(folder, str(folder / "runs.db"))
+    from tests.postgres.harness import new_schema
+
+    return Site(folder, f"{request.getfixturevalue('server').url}?schema={new_schema()}")
 
 
 async def exit_code(process) -> int:

@@ -8,7 +8,7 @@ import pytest
 from tests.patience import PATIENCE_S
 from tests.postgres.conftest import server  # noqa: F401 - a fixture
 from tests.postgres.step_rows import count, is_empty
-from tests.processes.site import Site, exit_code, named
+from tests.processes.site import ENGINES, exit_code, named, site_on
 from tests.processes.waiting import until, worker_of
 
 pytestmark = pytest.mark.slow
@@ -38,14 +38,9 @@ async def buy(ctx):
 _ONE_A_DAY = "Limit(3, starts=1, per=86_400)"
 
 
-@pytest.fixture(params=["sqlite", pytest.param("postgres", marks=pytest.mark.postgres)])
+@pytest.fixture(params=ENGINES)
 def site(request, tmp_path):
-    url = str(tmp_path / "runs.db")
-    if request.param == "postgres":
-        from tests.postgres.harness import new_schema
-
-        url = f"{request.getfixturevalue('server').url}?schema={new_schema()}"
-    made = Site(tmp_path, url)
+    made = site_on(request, tmp_path)
     made.touch("calls")
     yield made
     made.close()

@@ -86,6 +86,8 @@ _FILES = (
     "full_limits",
     "step_limits",
     "step_limit_ends",
+    "checkpoints",
+    "idle_timeouts",
     "budgets",
     "resources",
     "callbacks",

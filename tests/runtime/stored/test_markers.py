@@ -15,6 +15,7 @@ MARKERS = {
     "osprotocol unread": m.UnreadAnswer(),
     "osprotocol rejection": m.QuestionedRejection(),
     "osprotocol first step": m.FirstStep(),
+    "osprotocol checkpoints import orders": m.SavesCheckpoints("import orders"),
     "osprotocol declined fee": m.DeclinedPatch("fee"),
     "osprotocol old fee": m.OldCode("fee"),
     "osprotocol job @k,a b,t,n,b,1,,,2": m.HostedJob(Twin("k", "a b", "t", "n", "b", "1", "", "", "2")),

@@ -119,7 +119,7 @@ class Worker:
         self.step_limits: StepLimits = StepLimits(writer, clock)
         self.parent_clocks = ParentClocks(self)
         self.log, self.warn_once, self.kill_steps = logs.add, logs.warn_once, self.processes.kill_steps
-        self.store_checkpoints = self.running.leave
+        self.store_last_checkpoints = self.running.leave
         self.claimer.capacity.watch(concurrency)
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None

@@ -55,7 +55,7 @@ class Owner(Protocol):
     def kill_steps(self, tasks: Container[object]) -> None:
         """Kill the processes of the steps that these tasks execute, and block until they are dead."""
 
-    def store_checkpoints(self, claim: Claim, /) -> None:
+    def store_last_checkpoints(self, claim: Claim, /) -> None:
         """Write the last checkpoints of the steps that execute for a run, which is about to leave this worker."""
 
 

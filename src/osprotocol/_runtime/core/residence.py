@@ -207,7 +207,7 @@ class Residence:
             claim.owner.kill_steps(scheduler.branches)  # first: the command lets another worker repeat them
         if trigger == "leave":
             if scheduler.busy:
-                claim.owner.store_checkpoints(claim)
+                claim.owner.store_last_checkpoints(claim)
             self._out.withdraw_starts(scheduler.branches.values())
         if command is not None:
             self._send_last(command, done)

@@ -83,8 +83,7 @@ class Checkpoints:
 def delete_stored(journal: Journal, step_key: str | None) -> None:
     """Delete the stored checkpoints of a step, or with None all of the run."""
     run, epoch = journal.claim.key, journal.claim.epoch
-    if not journal.claim.is_over:
-        journal.out.transact_aside(lambda transaction: delete_checkpoints(transaction, run, epoch, step_key))
+    journal.out.transact_aside(lambda transaction: delete_checkpoints(transaction, run, epoch, step_key))
 
 
 def delete_leftovers(journal: Journal) -> None:

@@ -116,6 +116,8 @@ class RunningStep(CurrentStep):
     _cancelled: _StopSignal | None = None
     _has_warned_of_direct_call = _is_left = False
     active_at = 0
+    exits_after_saves: int | None = None
+    """Set by `testing.verify`. The process of the step exits once it has saved this many checkpoints."""
     on_limited_call: Callable[[str, Limit], None] | None = None
     """Set by an agent's adapter. It is called before the code calls a limited step as a plain function."""
 
@@ -473,9 +475,13 @@ class RunningSteps:
     def _on_timer(self) -> None:
         """Store how far the steps have got, in one commit for all runs."""
         self._timer = asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, self._on_timer) if self.steps else None
+        self.store_checkpoints()
+        self._record_long_steps()
+
+    def store_checkpoints(self) -> None:
+        """Write the checkpoints that have changed."""
         for step in list(self.steps):
             step.store_checkpoint()
-        self._record_long_steps()
 
     def _record_long_steps(self) -> None:
         """Record the long-running steps and their progress."""

@@ -92,6 +92,7 @@ class Session:
             self._target,
             checkpoint=step.checkpoint_json,
             checkpoint_conflict=step.checkpoint_conflict,
+            exits_after_saves=step.exits_after_saves,
         )
         return await self._exchange(request, step)
 
