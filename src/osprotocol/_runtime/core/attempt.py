@@ -531,6 +531,8 @@ class Attempt:
 
     def stop_if_crashed(self, position: str, asked: str) -> bool:
         """Stop the run if no patch guards a position against such a crash, and return whether it has."""
+        if self.sagas is not None and self.sagas.is_being_undone(position):
+            return False  # no step of a block that rolls back begins any more, so none can get the key of another
         unguarded = [crash for crash in self.crashes_at(position) if not crash.is_patched(position)]
         is_in_doubt = not all(crash.is_excused(self.claim.workflow) for crash in unguarded)
         if is_in_doubt:
