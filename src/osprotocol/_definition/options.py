@@ -85,12 +85,9 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
     """
     _reject_unknown("step", given, tuple(one.name for one in fields(StepOptions)))
     options = {**given}
-    if "retry" in given:
-        options["retry"] = _retry(given["retry"], "step.retry")
-    if "timeout" in given:
-        options["timeout"] = timeout_of(given["timeout"], "step.timeout")
-    if (idle_ms := span_ms(given.get("idle_timeout"), "step.idle_timeout", least=1)) is not None:
-        options["idle_timeout"] = Timeout(ms=idle_ms)
+    for name, convert in (("retry", _retry), ("timeout", timeout_of), ("idle_timeout", _idle_timeout)):
+        if name in given:
+            options[name] = convert(given[name], f"step.{name}")
     raises = given.get("raises", ())
     if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")
@@ -305,6 +302,11 @@ def _retry(value: Any, option: str) -> Retry | None:
     if isinstance(value, bool) or not isinstance(value, int):
         raise InvalidOptionError(option, f"must be a Retry or a number of retries, not {value!r:.60}")
     return Retry(attempts=value)
+
+
+def _idle_timeout(value: Any, option: str) -> Timeout | None:
+    ms = span_ms(value, option, least=1)
+    return None if ms is None else Timeout(ms=ms)
 
 
 def timeout_of(value: Any, option: str) -> Timeout | None:

@@ -56,7 +56,7 @@ def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call
         # What precedes its first claim was copied from its source.
         events += dropwhile(lambda event: event.type != "run.claimed", _work_since(reader, retry, 0))
     reason = _reason_in(events, call)
-    if reason is None and retries:  # else the first run has not ended, so its parent still waits for it
+    if reason is None and first.is_final:  # until then, its parent waits for it
         return _reason_in_parents(reader, first, last, call.at)
     return reason
 
