@@ -22,10 +22,11 @@ from osprotocol._runtime.hosting.hosted import IdleChecks
 from osprotocol._runtime.stored.events import COMPLETIONS
 from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._store.interface import CommitBatch
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.errors import EngineClosedError, LimitExceededError, RunError
+from osprotocol.testing._checkpoints import Cut
 from osprotocol.testing.client import FOR_GOOD_MS, drop
 from osprotocol.testing.clock import START, VirtualClock
 from osprotocol.testing.leaves import Leaves, leaves_of
@@ -64,12 +65,14 @@ class Plan(NamedTuple):
         crash_at: the commit that the process does not live to make.
         loses_variables: the crash loses what steps have put into global variables.
         only_repeats: see `Notes`.
+        cut: the checkpoint that is the last thing the process stores. Only its step is executed again.
     """
 
     is_parked: bool = False
     crash_at: Point | None = None
     loses_variables: bool = False
     only_repeats: str | None = None
+    cut: Cut | None = None
 
 
 class Trial:
@@ -115,6 +118,8 @@ class Trial:
         self._crash_at = plan.crash_at
         self._options: dict[str, Any] = {}
         self._client: Client | None = None
+        self._last_operation: Operation | None = None
+        notes.saves.cut, notes.saves.on_cut = plan.cut, self._crash_after_queued
 
     async def run(self, run: Run[Any], people: People, messages: Sequence[Message]) -> None:
         """Take a run to its end, or to where nothing moves it any more."""
@@ -198,8 +203,19 @@ class Trial:
         return Watched(self.notes, *args)
 
     def _commit(self, commit: Callable[[list[Operation]], CommitBatch], operations: list[Operation]) -> CommitBatch:
+        if self._last_operation in operations:
+            operations = operations[: operations.index(self._last_operation) + 1]
         self._is_answer = any(operation.force_sync for operation in operations)
         return commit(operations)
+
+    def _crash_after_queued(self) -> None:
+        """Let the process live to commit what it has queued by now, and nothing more."""
+
+        def freeze(_: Operation) -> None:
+            self._is_frozen = True
+
+        self._last_operation = FunctionOperation(lambda _: None, freeze)
+        self.engine.writer.put(self._last_operation)
 
     def _before_commit(self, finish: Callable[[Transaction], None], transaction: Transaction) -> None:
         """Let the engine `finish` a commit. Note where the process could crash, and crash if this is where it is to.

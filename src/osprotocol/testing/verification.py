@@ -10,25 +10,36 @@ import inspect
 import shutil
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._run import Run
 from osprotocol.errors import InvalidOptionError
+from osprotocol.testing._checkpoints import Cut
 from osprotocol.testing._settings import Settings
 from osprotocol.testing.leaves import Leaves, _outline_of, leaves_of, shown
 from osprotocol.testing.places import count_as_users
 from osprotocol.testing.replays import check_replays
 from osprotocol.testing.sensors import sensing
-from osprotocol.testing.trials import Plan, Point, Trial
+from osprotocol.testing.trials import Plan, Trial
 from osprotocol.testing.variables import Variable, Variables, restore
 from osprotocol.testing.watching import Notes, Spot, defined_at, key_of
+
+T = TypeVar("T")
 
 _ROUNDS = 12
 """A coin that is thrown in a step passes for a difference once in 4 ** 13 trials."""
 _FURTHER_ROUNDS = 3
 """For further steps that are not safe to repeat, when the test fails anyway."""
 _NOWHERE = Spot("", "")
+_USE_KEY = "Pass current_step().idempotency_key to what it changes, or use @step(at_most_once=True)."
+_USE_KEY_OF_ITEM = (
+    "A crash repeats the items since the last stored checkpoint. Make each item idempotent: use an upsert, "
+    "or pass current_step().idempotency_key together with the item's id."
+)
+_OFF_BY_ONE = "Check whether the saved value, or the code that continues from it, is off by one."
+_SAVE_AFTER_WORK = "Save a checkpoint after the work that it stands for, once that is committed or flushed."
+_KEEP_IN_CHECKPOINT = "A crash loses local variables: keep a running total or a list of results in the checkpoint."
 
 
 class _Key(NamedTuple):
@@ -79,6 +90,7 @@ class Verification:
         self._lists: list[Variable] = []
         self._straight: list[_Sample] = []
         self._unsafe: dict[str, str] = {}
+        self._bad_checkpoints: dict[Spot, str] = {}
         self._clean: Leaves | None = None
         self._patience_s = 1.0
 
@@ -95,11 +107,16 @@ class Verification:
             await self._compare(Plan(is_parked=True))
             for point in _spread(first.points, self._settings.max_crashes):
                 await self._compare(Plan(crash_at=point, loses_variables=bool(self._passed)))
+            for cut in _spread(first.notes.saves.cuts(), self._settings.max_crashes):
+                if cut.spot not in self._bad_checkpoints:
+                    await self._check_cut(cut)
         finally:
             restore(self._passed)
-        if self._unsafe:
-            advice = "Pass current_step().idempotency_key to what it changes, or use @step(at_most_once=True)."
-            raise AssertionError("\n".join((*self._unsafe.values(), advice)))
+        advice = dict.fromkeys(
+            _USE_KEY_OF_ITEM if first.notes.saves.include(name) else _USE_KEY for name in self._unsafe
+        )
+        if findings := [*self._unsafe.values(), *advice, *self._bad_checkpoints.values()]:
+            raise AssertionError("\n".join(findings))
         return first
 
     # ------------------------------------------------------------------- trials
@@ -244,13 +261,44 @@ class Verification:
         doubt = "" if clearest.of == "probe" else ", or needs something that an earlier step left in memory"
         self._unsafe[name] = f"{place}: step {name} is not safe to repeat{doubt}: {told}, {_when(sample.trial)}."
 
+    async def _check_cut(self, cut: Cut) -> None:
+        """Note that a step misuses its checkpoint if continuing from this one makes a difference."""
+        first = self._straight[0].trial.notes
+        sample = await self._try(Plan(cut=cut))
+        call, saves = first.calls[cut.spot], sample.trial.notes.saves
+        further_saves = saves.count_by_spot[cut.spot] - first.saves.count_by_spot[cut.spot]
+        is_reported = further_saves > 0 and call.name in self._unsafe
+        if saves.cut_value is None or is_reported:
+            return
+        differences = await self._confirmed(sample)
+        # A step that fails now and then is free to do otherwise when it is repeated.
+        is_flaky = cut.spot in first.failed and any(key.is_from_workflow for key in differences)
+        if not differences or is_flaky or sample.trial.is_void:
+            return
+        clearest = next((key for key in differences if key.of == "probe"), differences[0])
+        told = self._told(sample, clearest, has_place=False)
+        self._bad_checkpoints[cut.spot] = (
+            f"{call.place}: step {call.name} does not continue correctly from its checkpoint: {told}, "
+            f"after a crash right after it saved {shown({'': saves.cut_value}, '')}. "
+            f"{self._advice_on_checkpoint(further_saves, clearest)}"
+        )
+
+    def _advice_on_checkpoint(self, further_saves: int, difference: _Key) -> str:
+        """Name the likely cause, given how many more saves the step has made than in a straight run."""
+        if further_saves != 0:
+            return f"It {'repeats' if further_saves > 0 else 'skips'} items. {_OFF_BY_ONE}"
+        if difference.of == "probe":
+            return f"{_SAVE_AFTER_WORK} {_KEEP_IN_CHECKPOINT}"
+        has_done_all_work = self._settings.probe is not None
+        return _KEEP_IN_CHECKPOINT if has_done_all_work else f"{_KEEP_IN_CHECKPOINT} {_SAVE_AFTER_WORK}"
+
     async def _confirmed(self, sample: _Sample) -> list[_Key]:
         """Where a trial differs from the straight runs every time."""
         plan, seen = sample.trial.plan, sample.seen
         every = dict.fromkeys((*seen, *self._straight[0].seen))
         # What varies by itself differs only by no longer varying, as when a new id is lost.
         keys = [key for key in every if plan.loses_variables or len({one.seen.get(key) for one in self._straight}) == 1]
-        for _ in range(_FURTHER_ROUNDS if self._unsafe else _ROUNDS):
+        for _ in range(_FURTHER_ROUNDS if self._unsafe or self._bad_checkpoints else _ROUNDS):
             if not (keys := self._telling(sample, keys)):
                 break
             again = await self._try(plan)
@@ -308,7 +356,7 @@ def _when(trial: Trial) -> str:
     return f"after a crash at the commit that stores {trial.plan.crash_at}"
 
 
-def _spread(points: list[Point], most: int | None) -> list[Point]:
+def _spread(points: list[T], most: int | None) -> list[T]:
     """At most so many of the points, evenly spread, with the last."""
     if most is None or len(points) <= most:
         return points

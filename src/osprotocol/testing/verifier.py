@@ -25,6 +25,7 @@ class Verifier:
         messages: the messages that each run receives.
         stand_ins: maps steps to functions that are called instead. A step keeps its options and its result type.
         max_crashes: the maximum number of crashes, spread evenly over the commits. Default: one at each commit.
+            Crashes after checkpoints have the same maximum, and are counted separately.
         reset: called before each run, to undo the side effects of the previous one. May be async.
         probe: returns the side effects of a run, such as the rows of a table, in any order. The verifier uses it to
             report steps that are not idempotent. May be async, and requires `reset`.
@@ -72,8 +73,8 @@ async def verify(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs)
     """Check that a workflow survives replays and crashes, and return its result.
 
     Runs the workflow in virtual time: first uninterrupted, then parked at every wait, and then with a crash at each
-    commit in turn. Its steps really execute, many times. For people, messages, stand-ins and checks of side effects,
-    use `Verifier`.
+    commit in turn, and after the first, a middle and the last checkpoint of each step. Its steps really execute, many
+    times. For people, messages, stand-ins and checks of side effects, use `Verifier`.
 
     Raises:
         AssertionError: the result or the steps called differ, workflow code breaks a rule, or the run waits for an

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from types import MethodType
 from typing import Any, NamedTuple, cast
@@ -19,6 +19,7 @@ from osprotocol._runtime.core.pools.running_steps import RunningStep
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._values.inspection.annotations import parameters_of
+from osprotocol.testing._checkpoints import Saves
 from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.places import owner_of
 from osprotocol.testing.variables import Variables
@@ -69,6 +70,7 @@ class Notes:
         failed: where a try of a step has raised.
         only_repeats: the name of the one step that is; the others give what they returned before.
         mismatch: where code and journal disagreed.
+        saves: the checkpoints that the steps save.
     """
 
     stand_ins: Mapping[Any, Callable[..., Any]]
@@ -83,6 +85,14 @@ class Notes:
     repeated: dict[Spot, StepCall] = field(default_factory=dict)
     failed: set[Spot] = field(default_factory=set)
     mismatch: str | None = None
+    saves: Saves = field(default_factory=Saves)
+
+    def may_reuse(self, spot: Spot, before: StepCall) -> bool:
+        """Return whether a step that ran before the crash gives its result again, so that another is tested alone."""
+        if self.saves.cut is None:
+            return self.only_repeats not in (None, before.name)
+        is_used_up = before.returned is not None and isinstance(before.returned[0], Iterator | AsyncIterator)
+        return spot != self.saves.cut.spot and not is_used_up
 
 
 def outcome_of(error: BaseException | None, result: Any) -> Leaves:
@@ -230,9 +240,10 @@ class _Try:
         self._note_failure = functools.partial(notes.failed.add, spot)
         self._call = StepCall(step.name, attempt._place_of(step), leaves_of(_named(definition, args, kwargs)))
         notes.calls[spot] = self._call
+        notes.saves.watch(spot, step)
         before = notes.unrecorded.pop(spot, None)
         self.known = None
-        if before is not None and notes.only_repeats not in (None, step.name):
+        if before is not None and notes.may_reuse(spot, before):
             self.known = before.returned
         if before is not None and self.known is None:
             notes.repeated[spot] = self._call

@@ -66,6 +66,7 @@ class Request(NamedTuple):
         target: the worker's database.
         checkpoint: the JSON of the step's checkpoint, if it has one.
         checkpoint_conflict: why the options of the step rule one out, if they do.
+        exits_after_saves: see `RunningStep`.
         only_loads: the process imports what the payload names, and does not call the function.
     """
 
@@ -84,6 +85,7 @@ class Request(NamedTuple):
     only_loads: bool = False
     checkpoint: str | None = None
     checkpoint_conflict: str | None = None
+    exits_after_saves: int | None = None
 
 
 def frame(message: object) -> bytes:

@@ -101,6 +101,7 @@ class ProcessStep(CurrentStep):
         self._key = request.idempotency_key
         self._run_id, self._run_labels, self._run_starters = request.run_id, request.labels, request.starters
         self._checkpoint, self._checkpoint_conflict = request.checkpoint, request.checkpoint_conflict
+        self._saves, self._exits_after_saves = 0, request.exits_after_saves
         self._cancelled = threading.Event()
         self._progress_lock = threading.RLock()
         self._unsent: tuple[int, int, str | None] | None = None
@@ -148,6 +149,9 @@ class ProcessStep(CurrentStep):
         self._checkpoint = dump_checkpoint(self.name, value)
         # Each is sent at once, unlike progress: a crash, or a hang that holds the GIL, must not lose it.
         self._events.send("checkpoint", self.number, self._checkpoint)
+        self._saves += 1
+        if self._saves == self._exits_after_saves:
+            os._exit(1)  # `testing.verify` simulates a crash here
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         progress = int(current), int(total), None if message is None else str(message)[: limits.TEXT_CHARACTERS]
