@@ -51,6 +51,9 @@
 - question: How do I stop a step that takes too long?
   keywords: timeout
   answers: [retries-and-timeouts.md#timeouts]
+- question: How does a long import continue after a deploy?
+  keywords: checkpoint
+  answers: [retries-and-timeouts.md#resume-a-long-step-from-a-checkpoint]
 - question: How do I send some tasks to certain workers?
   keywords: route queue
   answers: [workers.md#route-tasks-to-a-queue]

@@ -29,6 +29,7 @@ concepts.md#cleanup-and-compensation-saga: sagas.md
 concepts.md#context-variables: reference/replay.md#context-variables
 concepts.md#fan-out-and-child-runs: concepts.md#run-steps-in-parallel
 concepts.md#progress-and-logs: progress.md#report-progress
+concepts.md#resumable-import-in-chunks: retries-and-timeouts.md#resume-a-long-step-from-a-checkpoint
 concepts.md#stopped-branches: reference/replay.md#stopped-branches
 concepts.md#workers: workers.md#workers
 console.md#answer-from-a-notification: security.md#links-in-messages

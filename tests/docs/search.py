@@ -16,7 +16,7 @@ from tests.browser.house import House, find_browser
 
 ROOT = Path(__file__).resolve().parents[2]
 QUESTIONS = yaml.safe_load((ROOT / "docs" / "site" / "questions.yml").read_text(encoding="utf-8"))
-HITS, REQUIRED = 5, 28
+HITS, REQUIRED = 5, 29
 
 
 class QuietHandler(SimpleHTTPRequestHandler):

@@ -15,7 +15,7 @@ from tests.docs.test_blocks import ROOT, blocks_of
 pytestmark = pytest.mark.slow
 
 BLOCKS = blocks_of(ROOT / "docs" / "batch-scripts.md")
-PROGRAM, MAIN = (block.code for block in BLOCKS if block.language == "python")
+PROGRAM, WITH_CHECKPOINT, MAIN = (block.code for block in BLOCKS if block.language == "python")
 CREATE, RUN, REPAIR, CRON = (block.code for block in BLOCKS if block.language == "sh")
 QUESTION, FAILURE, APPROVAL = (block.code for block in BLOCKS if block.language == "text")
 SLOW_WORK = "time.sleep(0.2)"
@@ -115,3 +115,44 @@ def test_a_retry_can_give_up_on_an_item(folder):
     with OnTerminal(folder, "retry", failed, "--run", "totals.py") as terminal:
         terminal.expect("Report a total of 298.5?")
     assert repeated_calls(folder) == ["data/part227.csv"]
+
+
+@pytest.fixture
+def large_file(tmp_path):
+    """The only file of a script whose step saves checkpoints. It hangs at the line "4" unless "go" exists."""
+    waits = """
+def parse(line):
+    if line == "4\\n" and not Path("go").exists():
+        print("at the line 4", flush=True)
+        current_step().cancelled.wait()
+    return float(line)
+"""
+    with_checkpoint = WITH_CHECKPOINT.replace("float(line)", "parse(line)") + waits
+    program = re.sub(r"@step\ndef add_up.*?\n\n\n", lambda _: with_checkpoint, PROGRAM, flags=re.DOTALL)
+    (tmp_path / "totals.py").write_text(program)
+    (tmp_path / "data").mkdir()
+    return tmp_path / "data" / "large.csv"
+
+
+def test_a_retry_begins_at_the_line_that_failed(tmp_path, large_file):
+    large_file.write_text("1\n2\nn/a\n8\n")
+    failed = json.loads(osp_process(tmp_path, *words(RUN), "--json").stdout)["id"]
+    large_file.write_text("not read\nnot read\n5\n8\n")
+    with OnTerminal(tmp_path, "retry", failed, "--run", "totals.py") as terminal:
+        terminal.expect("Report a total of 16.0?")
+
+
+def test_a_large_file_continues_after_ctrl_c(tmp_path, large_file):
+    large_file.write_text("1\n2\n4\n8\n")
+    with OnTerminal(tmp_path, *words(RUN)) as terminal:
+        terminal.expect("at the line 4")
+        terminal.press_ctrl_c()
+        terminal.expect("(c/l")
+        terminal.type("l\n")
+        terminal.end()
+    (tmp_path / "go").touch()
+    large_file.write_text("not read\nnot read\n4\n8\n")
+    with OnTerminal(tmp_path, *words(RUN)) as terminal:
+        terminal.expect("Enter for y")
+        terminal.type("\n")
+        terminal.expect("Report a total of 15.0?")

@@ -67,7 +67,7 @@ def is_booked_once(world: World) -> bool:
 
 
 def has_every_row(world: World) -> bool:
-    return world.imported == set(world.row_ids)
+    return set(world.imported) == set(world.row_ids)
 
 
 def _messages(name: str, *values: object) -> tuple[Message, ...]:
@@ -90,7 +90,7 @@ _CHECKED_OUT = once("charged 7", "ship(7)")
 _BOTH_SHIPPED = once("ship(7)", "ship(8)")
 
 REINDEX = Recipe("workers: Stop a sync step's thread", "reindex", ([1, 2],), once("indexing 1", "indexing 2"))
-IMPORT = Recipe("concepts: Resumable import in chunks", "import_rows", (), has_every_row)
+IMPORT = Recipe("retries-and-timeouts: Resume a long step from a checkpoint", "import_orders", ("tea",), has_every_row)
 BATCHES = Recipe(
     "messages: Process items in batches",
     "indexer",
@@ -221,6 +221,7 @@ EXAMPLES_BY_EXCUSE = {
         "transactions: Transactional steps (2)",
     ),
     "tests/docs/test_batch_scripts.py interrupts, fails and retries it in a terminal": (
+        "batch-scripts: Continue inside a large file",
         "batch-scripts: Write the script",
     ),
     "test_saga.py disturbs it, and also its rollback": ("sagas: Undo steps after a failure (compensation)",),

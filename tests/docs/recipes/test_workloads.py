@@ -1,8 +1,5 @@
 """Goals that take many runs or days hold through a cancel and a retry, a kill and a deploy."""
 
-import asyncio
-import threading
-from collections import Counter
 from contextlib import ExitStack
 from datetime import UTC, datetime, time, timedelta
 from types import SimpleNamespace
@@ -13,10 +10,9 @@ import pytest
 from osprotocol import current_step, testing
 from osprotocol.connect import connect_hooked
 from osprotocol.testing.clock import START
-from tests.docs.recipes.catalog import BATCHES, FAIRNESS, IMPORT, RATE_LIMIT, TIME_ZONE, has_every_row
+from tests.docs.recipes.catalog import BATCHES, FAIRNESS, IMPORT, RATE_LIMIT, TIME_ZONE
 from tests.docs.recipes.pages import loaded
 from tests.docs.recipes.world import World
-from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.slow
 disturbed = pytest.mark.parametrize("disturbance", ["cancel_and_retry", "kill", "deploy"])
@@ -122,42 +118,26 @@ async def test_a_small_tenant_does_not_wait_for_the_backlog_of_a_large_one(tmp_p
         assert world.has_once(*(f"pushed large {record}" for record in range(60)))
 
 
-@pytest.mark.parametrize("size", [300, 2_000])
-@pytest.mark.parametrize("state", ["retrying", "failed", "killed"])
-async def test_an_import_gets_every_row_after_a_deploy_changes_its_chunk_size(tmp_path, size, state):
-    is_halfway, is_deployed, offsets = threading.Event(), threading.Event(), Counter()
+@pytest.mark.parametrize("state", ["retrying", "failed"])
+async def test_an_import_that_fails_halfway_stores_each_order_once_after_a_deploy(tmp_path, state):
+    is_deployed = False
 
-    def break_the_second_chunk():
-        after_id = current_step().arguments["after_id"]
-        offsets[after_id] += 1
-        if after_id and not is_deployed.is_set():
-            is_halfway.set()
-            if state == "killed":
-                is_deployed.wait(PATIENCE_S)
+    def break_halfway():
+        if current_step().checkpoint == 500 and not is_deployed:
             raise ConnectionError
 
-    world = World(break_the_second_chunk)
-    world.row_ids = range(1, 2_993)
-    async with Application(IMPORT, tmp_path, world.services, ("limit=1000", f"limit={size}")) as app:
-        started = await app.workflow.start()
-        if state == "killed":
-            await asyncio.to_thread(is_halfway.wait, PATIENCE_S)
-            await app.client.crash()
-        else:
-            await app.clock.advance(60 if state == "failed" else 0)
-        assert len(world.imported) == 1_500
-        is_deployed.set()
+    world = World(break_halfway)
+    world.row_ids = range(1, 1_001)
+    async with Application(IMPORT, tmp_path, world.services, ("@task", "# deployed\n@task")) as app:
+        started = await app.workflow.start("tea")
+        await app.clock.advance(60 if state == "failed" else 0)
+        assert len(world.imported) == 500
+        is_deployed = True
         await app.deploy()
-        await app.clock.settle()
-        execution = await app.client.get(started.id)
         if state == "failed":
-            await execution.retry()
-        elif execution.status == "awaiting":  # unless the step was recorded as begun before the kill
-            assert state == "killed"
-            await execution.respond("accept")
+            await (await app.client.get(started.id)).retry()
         await app.clock.advance(60)
-        assert has_every_row(world)
-    assert offsets[0] == 2, "the two halves of the first chunk are written once"
+    assert world.imported == list(world.row_ids)
 
 
 @disturbed

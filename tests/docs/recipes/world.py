@@ -19,7 +19,7 @@ class World:
         effects: in the order in which they happened.
         on_effect: called in the step, after each line or payment.
         result: that of the run, or of its retry.
-        row_ids, imported: the rows that an import can read, and those that it has written.
+        row_ids, imported: the rows that an import can read, and each write of one.
     """
 
     page: ModuleType
@@ -28,8 +28,8 @@ class World:
         self.effects: list[str] = []
         self.on_effect = on_effect
         self.result: Any = None
-        self.row_ids = range(3, 4_500, 3)
-        self.imported: set[int] = set()
+        self.row_ids = range(3, 12, 3)
+        self.imported: list[int] = []
         self._seen: set[tuple[str, str]] = set()
 
     @property
@@ -40,8 +40,8 @@ class World:
             "payments": SimpleNamespace(charge=self._charge),
             "carrier": SimpleNamespace(buy_label=self._charge),
             "search": SimpleNamespace(update=self._index),
-            "source": SimpleNamespace(read=self._read),
-            "target": SimpleNamespace(upsert=self._upsert),
+            "orders_of": self._orders_of,
+            "store": self._store,
         }
 
     def record(self, effect: str, key: str) -> None:
@@ -66,13 +66,13 @@ class World:
         for product in products:
             self._print("indexed", product)
 
-    def _read(self, after_id: int, limit: int) -> list[SimpleNamespace]:
-        return [SimpleNamespace(id=row_id) for row_id in self.row_ids if row_id > after_id][:limit]
+    def _orders_of(self, shop: str, after: int | None) -> list[SimpleNamespace]:
+        return [SimpleNamespace(id=row_id) for row_id in self.row_ids if after is None or row_id > after]
 
-    def _upsert(self, rows: list[SimpleNamespace]) -> None:
-        for half in (rows[::2], rows[1::2]):
-            self.imported.update(row.id for row in half)
-            self.on_effect()
+    def _store(self, order: SimpleNamespace) -> None:
+        self.on_effect()
+        self.imported.append(order.id)
+        self.on_effect()
 
     def _charge(self, order: int, idempotency_key: str | None = None) -> SimpleNamespace:
         self.record(f"paid {order}", idempotency_key or uuid4().hex)
