@@ -60,7 +60,7 @@ class Saves:
         keep, store = step.keep_checkpoint, step.store_checkpoint
         is_cut_off = False
         if self.cut is not None and self.cut.spot == spot and self.cut_value is None:
-            step.exits_after_saves = self.cut.number - self.count_by_spot[spot]
+            step.exit_after_saves(self.cut.number - self.count_by_spot[spot])
 
         def keep_and_count(json: str) -> bool:
             nonlocal is_cut_off

@@ -309,6 +309,10 @@ class RunningStep(CurrentStep):
         self.active_at = self.run.owner.clock.now()
         return True
 
+    def exit_after_saves(self, count: int) -> None:
+        """Set `exits_after_saves`."""
+        self.exits_after_saves = count
+
     def store_checkpoint(self) -> None:
         """Write its checkpoint, if that has changed."""
         if self._described.checkpoints is not None:
