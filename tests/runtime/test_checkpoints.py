@@ -18,6 +18,7 @@ from osprotocol._foundation import limits
 from osprotocol._runtime.checkpoint_checks import dump_checkpoint
 from osprotocol._runtime.core.pools import checkpoints
 from osprotocol._runtime.operations import step_checkpoint
+from osprotocol._runtime.replay import undone_checkpoints
 from osprotocol._store.checkpoints import CheckpointOwner, put_checkpoints
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, RunFailedError, StoreError
 from tests.conformance.scenarios import EmbeddedHarness
@@ -272,6 +273,25 @@ async def test_only_a_step_that_has_stored_a_checkpoint_reads_one(monkeypatch):
 
         await retry_failed(h, first := await h.start(h.define(flow)))
         assert set(keys) == {f"{first.id}:2"}
+
+
+async def test_an_item_of_a_map_does_not_read_the_records_of_the_others(monkeypatch):
+    async with EmbeddedHarness() as h:
+        sizes, search = [], undone_checkpoints._reason_in
+        monkeypatch.setattr(
+            undone_checkpoints, "_reason_in", lambda *given: sizes.append(len(given[0])) or search(*given)
+        )
+        work = Import()
+
+        async def item(number):
+            await (work.run() if number == 2 else h.note("other"))
+
+        async def flow(ctx):
+            for failure in filter(None, await ctx.map(item, range(100), max_concurrency=1, return_exceptions=True)):
+                raise failure
+
+        await retry_failed(h, await h.start(h.define(flow)))
+        assert (work.starts, max(sizes) < 10) == ([None, 3], True)
 
 
 async def test_success_deletes_the_checkpoint():

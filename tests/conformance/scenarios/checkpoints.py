@@ -151,6 +151,29 @@ async def steps_beside_a_step_leave_its_checkpoint(h):
     assert (h.ledger, work.starts) == (["beside"], [None, 3])
 
 
+@scenario(2, CRASH, CLOCK)
+async def hosted_steps_beside_a_retrying_step_leave_its_checkpoint(h):
+    """In `ctx.host`, other steps do not count while the code still waits for the step."""
+    work = Import()
+
+    async def flow(ctx):
+        async def beside():
+            await ctx.sleep(1)
+            await ctx.step(h.note, "beside")
+
+        async def hosted():
+            await asyncio.gather(ctx.step(step(retry=Retry(1, delay_ms=60_000))(work.run)), beside())
+
+        await ctx.host(hosted())
+
+    execution = await h.start(h.define(flow))
+    await h.advance(2)
+    await h.restart()
+    await h.advance(120)
+    await h.result(await h.again(execution))
+    assert (h.ledger, work.starts) == (["beside"], [None, 3])
+
+
 @scenario(7)
 async def a_child_run_continues_in_the_retry_of_its_parent(h):
     """The task of a retried workflow gets the checkpoint of the one that failed."""
@@ -303,6 +326,32 @@ async def a_cleanup_in_hosted_code_discards_the_checkpoint(h):
 
     await retry_failed(h, await h.start(h.define(flow)))
     assert work.starts == [None, None]
+
+
+@scenario(7)
+async def a_cleanup_after_hosted_code_gave_up_discards_the_checkpoint(h):
+    """A step that hosted code has cancelled starts over after the next step of that code."""
+    work = Import(latch := Latch())
+
+    async def flow(ctx):
+        async def refuse():
+            await ctx.step(latch.reached.wait)
+            raise LookupError
+
+        async def hosted():
+            try:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(ctx.step(work.run))
+                    group.create_task(refuse())
+            finally:
+                await ctx.step(h.note, "drop table")
+
+        await ctx.host(hosted())
+
+    execution = await h.start(h.define(flow))
+    await h.error(execution, RunFailedError)
+    await (await execution.retry()).wait()
+    assert set(work.starts) == {None}
 
 
 @scenario(7)

@@ -13,12 +13,12 @@ from itertools import dropwhile
 from typing import NamedTuple
 
 from osprotocol._foundation.clock import to_iso
-from osprotocol._lifecycle.positions import behind, group_of, host_of, is_beside
+from osprotocol._lifecycle.positions import HOSTED, behind, group_of, host_of, is_beside
 from osprotocol._lifecycle.saga_records import ROLLING_BACK
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.stored.events import CANCEL, COMPLETIONS, LATE
+from osprotocol._runtime.stored.events import CANCEL, COMPLETIONS, LATE, SETTING_ASIDE
 from osprotocol._store.checkpoints import CheckpointRow
-from osprotocol._store.reader import Reader, last_successor
+from osprotocol._store.reader import Need, Reader, last_successor
 from osprotocol._store.rows import event_of_row
 from osprotocol._values.json import decode, reads_stored
 from osprotocol.protocol.events import STEPS_RUNNING
@@ -44,7 +44,16 @@ def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunStat
     if saver is None:
         return _UNKNOWN
     step = _Call(checkpoint.position, checkpoint.step, to_iso(checkpoint.saved_at))
-    return _reason_between(reader, saver, run, step, _work_since(reader, saver, checkpoint.event))
+    events = _work_since(reader, saver, checkpoint.event, step.position)
+    if host_of(step.position) and not (saver.is_final or any(_ends(event, step) for event in events)):
+        return None  # the hosted code still waits for the step, so all that it has called runs beside it
+    return _reason_between(reader, saver, run, step, events)
+
+
+def _ends(event: Event, step: _Call) -> bool:
+    """Return whether the code may have stopped waiting for a step at an event."""
+    has_failed = event.type == "step.failed" and event.position == step.position
+    return has_failed or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
 
 
 def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call, events: list[Event]) -> str | None:
@@ -54,7 +63,7 @@ def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call
         return _UNKNOWN
     for retry in retries:
         # What precedes its first claim was copied from its source.
-        events += dropwhile(lambda event: event.type != "run.claimed", _work_since(reader, retry, 0))
+        events += dropwhile(lambda event: event.type != "run.claimed", _work_since(reader, retry, 0, call.position))
     reason = _reason_in(events, call)
     if reason is None and first.is_final:  # until then, its parent waits for it
         return _reason_in_parents(reader, first, last, call.at)
@@ -70,7 +79,8 @@ def _reason_in_parents(reader: Reader, first: RunState, last: RunState, saved_at
     parent = reader.load(child.parent)
     if parent is None:
         return _UNKNOWN
-    events = list(dropwhile(lambda event: not _starts(event, child), _work_since(reader, parent, 0)))
+    work = _work_since(reader, parent, 0, child.position or "")
+    events = list(dropwhile(lambda event: not _starts(event, child), work))
     newest = last_successor(reader.find, parent.id) if last.parent is None else reader.load(last.parent)
     if not events or newest is None:
         return _UNKNOWN
@@ -99,8 +109,18 @@ def _source_of(reader: Reader, run: RunState) -> RunState | None:
     return source if source is not None and source.key < run.key else None
 
 
-def _work_since(reader: Reader, run: RunState, event: int) -> list[Event]:
-    return list(map(event_of_row, reader.query("work_since", run.key, event)))
+def _work_since(reader: Reader, run: RunState, event: int, position: str) -> list[Event]:
+    return list(map(event_of_row, reader.rows(*work_query(run.key, event, position))))
+
+
+def work_query(run: int, event: int, position: str) -> Need:
+    """Return the query for the later events of a run that may concern the call at a position."""
+    # Each failed item of a large map would read the records of all others. The highest branch is in the widest group.
+    numbers = position.split(".")
+    places = [place for place in range(1, len(numbers), 2) if int(numbers[place]) < HOSTED]
+    place = max(places, key=lambda place: int(numbers[place]), default=None)
+    patterns = ("", "") if place is None else (".".join([*numbers[:end], "%"]) for end in (place, place + 1))
+    return "work_since", (run, event, *patterns)
 
 
 # ------------------------------------------------------------- within one journal

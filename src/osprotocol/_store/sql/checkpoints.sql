@@ -27,10 +27,12 @@ DELETE FROM checkpoints WHERE run = ?;
 DELETE FROM checkpoints;
 
 -- The events that tell what a run has executed since a checkpoint. Results and errors are left out, as they may be long.
+-- So are the steps of a fan-out (?3) outside one of its branches (?4), as they may be many.
 -- name: work_since
 SELECT number, at, type, NULL, position, name, NULL, started_at,
   CASE WHEN type IN ('steps.running', 'child.started', 'attempt.late-result') THEN value END, NULL
-FROM journal WHERE run = ? AND number > ? AND type IN (
+FROM journal WHERE run = ?1 AND number > ?2 AND type IN (
   'step.started', 'step.retrying', 'step.completed', 'step.failed', 'steps.running', 'child.started', 'attempt.late-result',
-  'saga.rolling-back', 'cancel.delivered', 'run.claimed', 'run.recovered'
-) ORDER BY number;
+  'saga.rolling-back', 'cancel.delivered', 'run.claimed', 'run.recovered', 'run.retrying', 'run.offered'
+)
+AND (position IS NULL OR position NOT LIKE ?3 OR position LIKE ?4 OR type = 'saga.rolling-back') ORDER BY number;
