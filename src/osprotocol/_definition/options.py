@@ -76,6 +76,11 @@ class StepOptions:
     limit: Limit | None = None
     idle_timeout: Timeout | None = None
 
+    @property
+    def has_timeout(self) -> bool:
+        """Whether a try has a time limit of either kind."""
+        return self.timeout is not None or self.idle_timeout is not None
+
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:
     """Validate the arguments of `@step` or ``with_options``, and return them as fields of `StepOptions`.

@@ -339,6 +339,28 @@ async def a_step_within_its_timeout_is_only_listed(it):
 
 
 @fact
+async def a_step_within_its_idle_timeout_is_only_listed(it):
+    bounded = task(name="watched_take", idle_timeout=3_600)(take)
+    await it.client.start_many(bounded, [1, 3_000])
+    await it.record_running_steps()
+    await it.client.clock.advance(30 * MINUTE)
+    assert await it.kinds() == [("hung", 1, "info")]
+
+
+@fact
+async def a_step_that_saves_checkpoints_is_not_hung(it):
+    await task(name="saving_take")(take).start(86_400)
+    await it.record_running_steps()
+    [running] = it.engine.worker.running.steps
+    for minute in range(10):
+        await it.client.clock.advance(MINUTE)
+        running.save_checkpoint(minute)
+        running.store_checkpoint()
+    await it.engine.writer.drain()
+    assert await it.kinds() == []
+
+
+@fact
 async def a_summary_has_each_remedy_and_calls_no_recovery_a_problem(it):
     for queue in ("first", "second"):
         await dawdling.with_options(queue=queue).start()

@@ -71,7 +71,7 @@ class AwaitingSlots:
 
 def _waits_without_end(step: RunningStep) -> bool:
     is_ending = step.is_stopped or step.run.is_over
-    return bool(step.awaited) and not is_ending and "timeoutMs" not in step.facts
+    return bool(step.awaited) and not is_ending and not step.has_timeout
 
 
 def _behind_relays(awaited: list[str], relayed_by_run: dict[str, list[str]]) -> list[str]:

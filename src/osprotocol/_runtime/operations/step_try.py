@@ -69,8 +69,7 @@ class Try:
         self._is_cleanup = call.attempt.cancellation.is_delivered
         self.abandoned_thread: asyncio.Future[Any] | None = None
         self._has_thread = self._is_discarded = False
-        options = call.definition.options
-        self._has_timeout = options.timeout is not None or options.idle_timeout is not None
+        self._has_timeout = call.definition.options.has_timeout
 
     # --------------------------------------------------------------- the verdict
 
@@ -178,7 +177,6 @@ class Try:
         if not definition.result.is_checked:
             definition.result.check()  # a type that cannot be stored fails before the effect
         args, kwargs = call.arguments_for_try()
-        timeout = definition.options.timeout
         self.step = step = RunningStep(
             attempt.worker.running,
             attempt.journal,
@@ -188,7 +186,6 @@ class Try:
             call,
             (definition.function, args, kwargs),
             self._slots,
-            None if timeout is None else timeout.ms,
         )
         timer = TryTimer(step, call.branch, definition.options, attempt.worker.stall) if self._has_timeout else None
         attempt.begin_step(call.branch, step)

@@ -16,6 +16,7 @@ from osprotocol._values.json import decode_or
 from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING
 
 SILENT_US: Final = 60 * US_PER_S
+_TIMEOUTS: Final = frozenset(("timeoutMs", "idleTimeoutMs"))
 _EVENTS: Final = 100
 _SAMPLED_RUNS: Final = 20
 _USUAL_SHARE: Final = 0.999
@@ -23,7 +24,7 @@ _USUAL_SHARE: Final = 0.999
 
 
 class Silence(NamedTuple):
-    """A run that executes a step, and has recorded nothing since an instant.
+    """A run that executes a step, and has stored neither an event nor a checkpoint since an instant.
 
     Attributes:
         step: "" if it began too many events ago.
@@ -46,10 +47,10 @@ def read_silences(reader: Reader, now: int, workers: Collection[str]) -> list[Si
     reader.prefetch("last_events", ((key, _EVENTS) for key, *_ in rows))
     silent = [
         (
-            Silence(run_id, workflow, "", since, None, saga=saga),
+            Silence(run_id, workflow, "", max(recorded_at, saved_at), None, saga=saga),
             {abandoned: False} if abandoned else _running_steps(reader, key),
         )
-        for key, run_id, workflow, worker, abandoned, saga, since in rows
+        for key, run_id, workflow, worker, abandoned, saga, recorded_at, saved_at in rows
         if worker in workers
     ]
     names = sorted({run.workflow for run, steps in silent if set(steps) - {run.workflow}})  # a task is its only step
@@ -71,7 +72,7 @@ def _running_steps(reader: Reader, run: int) -> dict[str, bool]:
             return found
         if kind == STEPS_RUNNING:
             steps = decode_or(value, dict, {}).get("steps", ())
-            found |= {one["name"]: "timeoutMs" in one for one in steps if one["key"] not in ended}
+            found |= {one["name"]: not _TIMEOUTS.isdisjoint(one) for one in steps if one["key"] not in ended}
         elif kind != "step.spent":
             ended.add(position)
     return found if found or len(events) < _EVENTS else {"": False}

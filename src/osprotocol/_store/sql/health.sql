@@ -69,13 +69,14 @@ AND (status = 'failed' OR cancel_by IN ('expiry', 'timeout')) GROUP BY 1;
 -- name: unsuccessful_workflows
 SELECT workflow, status FROM ended_runs WHERE status <> 'completed' GROUP BY workflow, status HAVING sum(runs) > 0;
 
--- Executing runs without an event since an instant.
+-- Executing runs without an event or a new checkpoint since an instant.
 -- name: silent_runs
-SELECT key, id, workflow, worker, abandoned_step, saga, last_at FROM (
+SELECT key, id, workflow, worker, abandoned_step, saga, last_at, saved_at FROM (
   SELECT key, id, workflow, (SELECT id FROM workers WHERE key = r.owner) AS worker, abandoned_step, saga,
-    (SELECT at FROM journal WHERE run = r.key ORDER BY number DESC LIMIT 1) AS last_at
+    (SELECT at FROM journal WHERE run = r.key ORDER BY number DESC LIMIT 1) AS last_at,
+    (SELECT coalesce(max(saved_at), 0) FROM checkpoints WHERE run = r.key) AS saved_at
   FROM runs r WHERE /* indexed */ (owner IS NOT NULL) AND (executing = 1 OR abandoned_step IS NOT NULL)
-) AS owned WHERE last_at <= ?;
+) AS owned WHERE last_at <= ?1 AND saved_at <= ?1;
 
 -- name: last_events
 SELECT type, j.position, CASE WHEN type = 'steps.running' THEN value END FROM journal j

@@ -131,7 +131,6 @@ class RunningStep(CurrentStep):
         described: Described,
         call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]],
         slots: Slots | None,
-        timeout_ms: int | None,
     ) -> None:
         self._steps, self.journal, self.run = steps, journal, journal.claim
         self.name, self.position = self.ref = ref
@@ -146,7 +145,6 @@ class RunningStep(CurrentStep):
         self.is_stopped = False
         self.awaited: dict[str, None] = {}
         self.returned_at: int | None = None
-        self._timeout_ms = timeout_ms
         self.timeout_error: Exception | None = None
         self._spent = (0, 0)
         self._is_over = self._is_reporting = False
@@ -407,11 +405,19 @@ class RunningStep(CurrentStep):
         return RunningCall(self.position, self.name, digest, self._key, self.run.workflow._edition)
 
     @property
+    def has_timeout(self) -> bool:
+        """Whether a timeout or an idle timeout ends it if it hangs."""
+        return self._described.definition.options.has_timeout
+
+    @property
     def facts(self) -> dict[str, Any]:
         """Its entry in the journal's event of running steps."""
         facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
-        if self._timeout_ms is not None:
-            facts["timeoutMs"] = self._timeout_ms
+        options = self._described.definition.options
+        if options.timeout is not None:
+            facts["timeoutMs"] = options.timeout.ms
+        if options.idle_timeout is not None:
+            facts["idleTimeoutMs"] = options.idle_timeout.ms
         if self.title is not None:
             facts["title"] = self.title
         return facts if self.progress is None else {**facts, "progress": self.progress._asdict()}
