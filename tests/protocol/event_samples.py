@@ -212,7 +212,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         "steps.running": Sample(
             "Steps have been running for half a second, report progress, or may be cut off.",
             {
-                "steps": "`key`, `name`, `title`, `attempt`, `startedAt`, `timeoutMs`, `idleTimeoutMs` and `progress` of each"
+                "steps": "`key`, `name`, `title`, `attempt`, `startedAt`, `timeoutMs`, `idleTimeoutMs` and `progress` "
+                "of each"
             },
             {"data": {"steps": [{"key": "1", "name": "load", "attempt": 1, "startedAt": AT}]}},
         ),
