@@ -45,6 +45,7 @@ STEP = StepRecord(
     error=ERROR,
     arguments={"file_name": "orders.csv"},
     progress=PROGRESS,
+    checkpoint={"after": 7},
 )
 EVENT = Event(
     run_id="r1", number=3, cursor=17, type="step.completed", at=AT, status=RunStatus.IN_PROGRESS, key="1", name="load",

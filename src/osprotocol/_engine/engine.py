@@ -560,7 +560,7 @@ class EmbeddedEngine:
         found = await self.readers.read(lambda reader: read_steps(reader, run))
         for step in self.worker.running.of(run.key):  # the journal may not have them yet
             found.add_running(step.facts)
-        return [*found.records.values(), *found.skipped]
+        return found.listed()
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         key = None if run_id is None else (await self.find(run_id)).key

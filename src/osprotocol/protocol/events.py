@@ -117,6 +117,8 @@ class StepRecord(Wire):
         progress: the progress that a running step reported.
         arguments: the arguments of a failed step, with secrets redacted. Long values are truncated.
         large: set if the result is over 64 KiB. Over 1 MiB, `result` is only a preview.
+        checkpoint: the stored checkpoint from which an unfinished step would continue, with secrets redacted. For the
+            step of an agent, that of each tool call by its idempotency key. A list has at most the 100 newest.
     """
 
     key: str
@@ -132,6 +134,7 @@ class StepRecord(Wire):
     error: ErrorInfo | None = None
     arguments: dict[str, Any] | None = None
     progress: ExecutionProgress | None = None
+    checkpoint: Any = None
 
 
 class WorkflowInfo(Wire):

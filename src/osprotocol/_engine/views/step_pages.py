@@ -7,8 +7,9 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
+from osprotocol._engine.views.checkpoints import shown_checkpoints, stored_checkpoints
 from osprotocol._engine.views.lists import one_of
-from osprotocol._engine.views.steps import StepRecords, read_steps
+from osprotocol._engine.views.steps import StepRecords, read_steps, with_checkpoints
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.undos import ROLLBACK_EDGES
@@ -45,6 +46,8 @@ class _Numbered(StepRecords):
 def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[StepRecord]:
     """Return about `limit` operations that began after an event, each as it stands now."""
     after = last = max(after, run.chapter - 1)
+    first_events = _EVENTS.format("true"), (run.key, last, run.event, limit)
+    reader.fetch([first_events, ("checkpoints_of_run", (run.key,))])
     seen, own = _Numbered(), list[tuple[Any, ...]]()
     while len(seen.first_by_key) < limit and (
         rows := reader.rows_for_display(_EVENTS.format("true"), (run.key, last, run.event, limit))
@@ -72,11 +75,18 @@ def step_page(reader: Reader, run: RunState, after: int, limit: int) -> Page[Ste
             rows = about_them({STEPS_RUNNING, *STEPS_OVER, *SETTING_ASIDE}, at, run.event, _AT_ONCE)
         else:
             rows = about_them(SETTING_ASIDE, at, run.event, _AT_ONCE) if may_be_set_aside else []
+    records = _with_their_checkpoints(reader, run, on_page())
     if own and last < run.event:
-        return Page(items=tuple(on_page()), next_cursor=str(last))
-    return Page(items=(*on_page(), *_skipped_undos(reader, run)))
+        return Page(items=tuple(records), next_cursor=str(last))
+    return Page(items=(*records, *_unrecorded(reader, run)))
 
 
-def _skipped_undos(reader: Reader, run: RunState) -> list[StepRecord]:
+def _with_their_checkpoints(reader: Reader, run: RunState, records: list[StepRecord]) -> list[StepRecord]:
+    unfinished = {record.key for record in records if record.status != "completed"}
+    return with_checkpoints(records, shown_checkpoints(reader, run, unfinished.__contains__)) if unfinished else records
+
+
+def _unrecorded(reader: Reader, run: RunState) -> list[StepRecord]:
     """Return the records that end the last page. Only the whole journal shows them."""
-    return read_steps(reader, run).skipped if run.format >= SAGAS else []
+    may_have_some = run.format >= SAGAS or bool(stored_checkpoints(reader, run))
+    return read_steps(reader, run).unrecorded() if may_have_some else []

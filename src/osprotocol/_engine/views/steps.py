@@ -7,6 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
+from osprotocol._engine.views.checkpoints import ShownCheckpoint, announces_checkpoints, shown_checkpoints
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.saga_records import ROLLED_BACK
 from osprotocol._lifecycle.snapshot import readable_moment
@@ -32,11 +33,15 @@ class StepRecords:
 
     Attributes:
         skipped: a record for each undo that was skipped, by a person or by the end of the run.
+        may_have_checkpoints: whether an event has said that a step stores them.
+        checkpoints: those that `listed` adds to the records.
     """
 
     def __init__(self) -> None:
         self.records: dict[str, StepRecord] = {}
         self.skipped: list[StepRecord] = []
+        self.may_have_checkpoints = False
+        self.checkpoints: list[ShownCheckpoint] = []
         self._undos = Undos()
         self._executing: set[str] = set()
         self._reusable: dict[str, StepRecord] = {}
@@ -44,6 +49,7 @@ class StepRecords:
     @reads_stored
     def read(self, event: Event) -> None:
         """Apply an event to the records."""
+        self.may_have_checkpoints |= announces_checkpoints(event.type, event.name)
         for undo in self._undos.read_stored(event):
             self.skipped.append(_skipped(undo, event))
         if event.type in SETTING_ASIDE:
@@ -60,6 +66,29 @@ class StepRecords:
             self._withdraw_start(event.position or "")
         elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
             self._record(event)
+
+    def listed(self) -> list[StepRecord]:
+        """Return all records, with their checkpoints."""
+        return [*with_checkpoints(self.records.values(), self.checkpoints), *self.unrecorded()]
+
+    def unrecorded(self) -> list[StepRecord]:
+        """Return the records that end the list: steps of which only a checkpoint tells, and then the skipped undos.
+
+        The journal lacks a step that was cut off in its first moments, and forgets one that a retry executes again.
+        """
+        missing = (checkpoint for checkpoint in self.checkpoints if checkpoint.position not in self.records)
+        return [*map(self._record_of, missing), *self.skipped]
+
+    def _record_of(self, checkpoint: ShownCheckpoint) -> StepRecord:
+        key = checkpoint.position
+        is_running = checkpoint.is_of_present_claim and key not in self._reusable
+        return StepRecord(
+            key=key,
+            kind=self._kind_at(key, "step"),
+            name=checkpoint.step,
+            status="running" if is_running else "interrupted",
+            checkpoint=checkpoint.value,
+        )
 
     def _withdraw_start(self, key: str) -> None:
         """Forget the start of a try that has not begun after all."""
@@ -184,10 +213,23 @@ def _ended(record: StepRecord, event: Event) -> StepRecord:
     )._with_annex_of(event.value)
 
 
+def with_checkpoints(records: Iterable[StepRecord], checkpoints: Iterable[ShownCheckpoint]) -> list[StepRecord]:
+    """Return the records, each with its checkpoint unless it has completed."""
+    value_by_step = {(checkpoint.position, checkpoint.step): checkpoint.value for checkpoint in checkpoints}
+
+    def with_checkpoint(record: StepRecord) -> StepRecord:
+        value = None if record.status == "completed" else value_by_step.get((record.key, record.name))
+        return record if value is None else record.model_copy(update={"checkpoint": value})
+
+    return list(map(with_checkpoint, records) if value_by_step else records)
+
+
 def read_steps(reader: Reader, run: RunState) -> StepRecords:
-    """Read the operations of a run's current chapter from its journal."""
+    """Read the operations of a run's current chapter from its journal, and their checkpoints."""
     found = StepRecords()
     for row in reader.rows_for_display("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
         with suppress(CorruptDatabaseError):  # the other records are still shown
             found.read(event_in_journal_row(row))
+    if found.may_have_checkpoints:
+        found.checkpoints = shown_checkpoints(reader, run)
     return found

@@ -32,6 +32,7 @@ from osprotocol.cli.output import (
     write,
     write_facts,
 )
+from osprotocol.cli.show.checkpoints import write_checkpoints
 from osprotocol.cli.show.failed_items import write_failed_items
 from osprotocol.cli.show.steps import status_of, write_steps
 from osprotocol.cli.started_runs import StartedRuns
@@ -80,6 +81,7 @@ def write_run(shown: ShownRun, *, is_brief: bool) -> None:
     _write_cause(run, shown.steps, is_brief=is_brief)
     _write_open_requests(run, shown.requests, is_brief=is_brief)
     listed_steps = write_steps(run.id, shown.steps, shown.started.outline_by_key, is_brief=is_brief)
+    write_checkpoints(run.id, shown.steps, is_brief=is_brief)
     if shown.result is not None:
         write("Result:")
         _write_text(pretty(shown.result), f"osp show {run.id} --value result", is_brief=is_brief)

@@ -16,6 +16,7 @@ from typing import Any, TypeVar, cast
 from osprotocol._definition.catalog import Catalog
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
+from osprotocol._engine.views.checkpoints import ShownCheckpoint, shown_checkpoints
 from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.failures import histogram
 from osprotocol._engine.views.lookup import find_each, find_run
@@ -184,6 +185,15 @@ class ScopedEngine:
             lambda one: step_page(one, self._find_visible(one, run_id), after, limit)
         )
         return [redact_any(self._scope.step(step), fully=self._fully) for step in page.items], page.next_cursor
+
+    async def checkpoints(self, run_id: str, limit: int, position: str | None = None) -> list[ShownCheckpoint]:
+        """Return the newest checkpoints of a run's steps, or that of the step at a position. They come redacted."""
+
+        def read(reader: Reader) -> list[ShownCheckpoint]:
+            run = self._find_visible(reader, run_id)
+            return shown_checkpoints(reader, run, lambda other: position in (None, other), limit)
+
+        return await self._engine.readers.read(read)
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         """Yield events, scoped and redacted."""

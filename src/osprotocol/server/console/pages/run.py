@@ -36,6 +36,8 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 Action = Literal["pause", "resume", "cancel", "retry", "retry-now", "fork"]
 _COUNTED_CHILDREN = LONG_EVENTS
 """As many as a timeline shows without being asked for more."""
+_LISTED_CHECKPOINTS = 3
+"""How many the head of the page shows. The details of a step have its own."""
 
 
 @router.get("/runs/{run_id}")
@@ -75,6 +77,8 @@ async def _page(
         child_counts=child_counts,
         has_uncounted_children=has_uncounted_children,
         published=decode(await here.engine.state(run.id)),
+        checkpoints=await here.scoped.checkpoints(run.id, _LISTED_CHECKPOINTS) if timeline.may_have_checkpoints else [],
+        saves_checkpoints=timeline.saves_checkpoints,
         clocks=clocks(timeline, moment),
         skipped=timeline.skipped,
         chapter=timeline.chapter,

@@ -7,6 +7,7 @@ from typing import Any
 
 from fastapi import Request
 
+from osprotocol._engine.views.checkpoints import ShownCheckpoint
 from osprotocol._foundation import limits
 from osprotocol._text.excerpts import items_in
 from osprotocol.engine import Filter, RequestFilter
@@ -116,8 +117,19 @@ async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timel
         "shows_unfinished_runs": not all(outline.has_ended for outline in outline_by_id.values()),
         "selected": selected,
         "is_chosen": chosen is not None,
+        "checkpoint": await _checkpoint_of(here, run, timeline, selected),
         "detail": None if selected is None else await _detail(here, run, selected, is_cause=selected is cause),
     }
+
+
+async def _checkpoint_of(
+    here: ScopedState, run: RunSnapshot, timeline: Timeline, bar: Bar | None
+) -> ShownCheckpoint | None:
+    """Return the checkpoint from which the step of a bar would continue."""
+    if bar is None or bar.kind != "step" or bar.outcome == "completed" or not timeline.may_have_checkpoints:
+        return None
+    found = await here.scoped.checkpoints(run.id, 1, bar.key)
+    return next((checkpoint for checkpoint in found if checkpoint.step == bar.name), None)
 
 
 async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:

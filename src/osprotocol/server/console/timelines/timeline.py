@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
+from osprotocol._engine.views.checkpoints import announces_checkpoints
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.positions import group_of, groups_around
 from osprotocol._lifecycle.saga_records import ROLLED_BACK, STARTED
@@ -184,6 +185,7 @@ class Timeline:
         skipped: how many events of the chapter were left out before those of its bars.
         bars: the bars in order of their first event; `rows` sorts them by start time.
         running_steps: the steps reported as long-running, by key.
+        saves_checkpoints: whether an event has said that a step stores checkpoints.
         created_at, ended_at: when the run started and ended.
     """
 
@@ -199,6 +201,7 @@ class Timeline:
         self.ended_at: datetime | None = None
         self.latest_at: datetime | None = None
         self.running_steps: dict[str, Bar] = {}
+        self.saves_checkpoints = False
         self._current_bars: dict[str, Bar] = {}
         self._reusable_bars: dict[str, Bar] = {}
         self._bar_by_request_id: dict[str, Bar] = {}
@@ -213,6 +216,7 @@ class Timeline:
                 self._apply(event)
                 self._follow_limits(event)
                 self._follow_undos(event)
+                self.saves_checkpoints |= announces_checkpoints(event.type, event.name)
                 self.event = event.number
                 self._rows = None
 
@@ -252,6 +256,11 @@ class Timeline:
     def pause(self) -> Span | None:
         """The current pause, if any."""
         return self.pauses[-1] if self.pauses and self.pauses[-1].ended_at is None else None
+
+    @property
+    def may_have_checkpoints(self) -> bool:
+        """Whether the chapter's steps store checkpoints, or the events that were left out may say so."""
+        return self.saves_checkpoints or self.skipped > 0
 
     @property
     def has_incomplete_saga(self) -> bool:
