@@ -13,8 +13,9 @@ from fastapi import FastAPI
 from fastapi.testclient import TestClient
 
 import osprotocol
-from osprotocol import Context, Limit, Retry, RetryLater, connect, step, task, workflow
+from osprotocol import Context, Limit, Retry, RetryLater, connect, current_step, step, task, workflow
 from osprotocol._blocking.background import close_clients
+from osprotocol.errors import RunFailedError
 from osprotocol.testing._seed_rows import _KEY_BY_TABLE, _columns_by_table
 from osprotocol.testing._seeds import Seeds
 from osprotocol.testing.blocking import _Fixture
@@ -55,6 +56,14 @@ def daily(test: str) -> None:
 def refused(is_refused: bool) -> None:
     if is_refused:
         raise RetryLater(DAY_S, pause_limit=True)
+
+
+@task(name="seeds.importing")
+def importing() -> str:
+    if current_step().checkpoint is None:
+        current_step().save_checkpoint("half")
+        raise OSError("not yet")
+    return current_step().checkpoint
 
 
 @workflow(name="seeds.waiting")
@@ -120,6 +129,15 @@ def test_each_test_gets_the_seed_unchanged(seeds, web):
             osp.get(run_id).approve()
             assert osp.get(run_id).result() == "approved"
     assert calls == ["ask"]
+
+
+def test_a_step_of_a_seed_continues_from_its_checkpoint(seeds, web):
+    with seeds.recording("seed", ()):
+        run_id = osprotocol.start(importing)
+        with pytest.raises(RunFailedError):
+            osprotocol.blocking().get(run_id).result()
+    with a_test(seeds, "seed") as osp:
+        assert osp.get(run_id).retry().result() == "half"
 
 
 def test_no_test_gets_older_or_later_runs(seeds, web):

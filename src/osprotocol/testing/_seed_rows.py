@@ -27,6 +27,7 @@ _KEY_BY_TABLE = {
     "requests": ("key",),
     "logs": ("id",),
     "kept_parts": ("run", "number"),
+    "checkpoints": ("step_key", "call_key"),
     "hooks": ("run",),
     "joined_keys": ("workflow", "idempotency_key"),
     "taken": ("run", "message"),
@@ -39,7 +40,9 @@ _KEY_BY_TABLE = {
     "deleted_starts": ("line", "at"),
 }
 """The tables that are copied, in the order of writing. Triggers fill the labels, the inboxes and the counts."""
-_TABLES_OF_A_RUN = ("journal", "requests", "logs", "kept_parts", "hooks", "joined_keys", "taken", "step_waits")
+_TABLES_OF_A_RUN = (
+    "journal", "requests", "logs", "kept_parts", "checkpoints", "hooks", "joined_keys", "taken", "step_waits",
+)  # fmt: skip
 _CLOCK_SLACK_US = 60 * US_PER_S
 """A client corrects its clock by that of PostgreSQL, also backward."""
 _ADD_STOPPED_WORKER = """
@@ -191,6 +194,7 @@ def write_rows(path: Path, copies: list[Rows]) -> None:
         for table, key in _KEY_BY_TABLE.items()
     }
     rows |= _queues_of_steps(copies, rows["step_limits"])
+    rows["checkpoints"] = _newest(copies, "checkpoints", "run", among=("runs", "key"))  # a later copy may lack one
     # A message names the newest event before it, which may be one of a run that is left behind.
     last_event = max((event["id"] for event in rows["journal"]), default=0)
     rows["messages"] = [row | {"event": min(row["event"], last_event)} for row in rows["messages"]]

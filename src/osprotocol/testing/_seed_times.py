@@ -18,6 +18,9 @@ from osprotocol._store.rows import checksum
 from osprotocol._values.json import decode
 from osprotocol.testing._seed_rows import Row, Rows
 
+_TABLES_WITH_INSTANTS = (
+    "runs", "journal", "requests", "logs", "messages", "step_limits", "step_waits", "deleted_starts", "checkpoints",
+)  # fmt: skip
 _OTHER_INSTANTS = ("at", "active_since", "cancel_deadline", "since", "reserved_until", "paused_until")
 """The columns with instants whose names do not end in ``_at``. A ``turn`` is only an order."""
 
@@ -25,7 +28,7 @@ _OTHER_INSTANTS = ("at", "active_since", "cancel_deadline", "since", "reserved_u
 def move_to(now: int, rows: Rows) -> None:
     """Change all times by the same duration, so that the newest event has happened at that instant."""
     by_us = now - max((event["at"] for event in rows["journal"]), default=now)
-    for table in ("runs", "journal", "requests", "logs", "messages", "step_limits", "step_waits", "deleted_starts"):
+    for table in _TABLES_WITH_INSTANTS:
         for row in rows[table]:
             _shift_columns(row, by_us)
     for run in rows["runs"]:
