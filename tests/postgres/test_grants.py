@@ -73,6 +73,16 @@ def test_a_role_gets_the_functions_of_later_migrations(schema: Schema, monkeypat
     assert schema.denied_functions() == []
 
 
+def test_an_upgrade_grants_the_table_of_checkpoints(schema: Schema, monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as older:
+        older.setattr(migrations, "SCHEMA_VERSION", 22)
+        migrations.prepare(schema.owner_url, [schema.worker])
+    migrations.prepare(schema.owner_url, [])
+    for right in ("SELECT", "INSERT", "UPDATE", "DELETE"):
+        question = schema.worker, f"{schema.name}.checkpoints", right
+        assert schema.superuser.execute("SELECT has_table_privilege(%s, %s, %s)", question).fetchall() == [(True,)]
+
+
 def test_an_upgrade_adds_the_functions_that_a_release_did_not_grant(
     schema: Schema, monkeypatch: pytest.MonkeyPatch
 ) -> None:

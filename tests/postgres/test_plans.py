@@ -5,7 +5,7 @@ from __future__ import annotations
 import psycopg
 import pytest
 
-from osprotocol import Context, connect, step, workflow
+from osprotocol import Context, connect, current_step, step, workflow
 from osprotocol._postgres.migrations import prepare
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -67,3 +67,33 @@ async def test_no_table_that_grows_is_read_from_end_to_end(server: Server) -> No
     after = await scans(server, schema)
     assert {table for table in _TABLES if after[table] > before[table]} == set()
     assert {index for index in _INDEXES if after[index] == before[index]} == set()
+
+
+@step
+async def halfway() -> str:
+    if current_step().checkpoint is None:
+        current_step().save_checkpoint("half")
+        raise OSError("down")
+    return current_step().checkpoint
+
+
+@workflow(name="planned-import")
+async def importing(ctx: Context) -> str:
+    return await ctx.step(halfway)
+
+
+async def test_checkpoints_are_found_by_an_index(server: Server) -> None:
+    """A run stores, shows, loads and deletes one, and a prune looks for more."""
+    schema = new_schema()
+    url = f"{server.url}?schema={schema}&application_name={schema}&options=-cenable_seqscan%3Doff"
+    prepare(url, [])
+    before = await scans(server, schema)
+    async with connect(url) as client:
+        run = await client.start(importing)
+        await until(lambda: run.status.is_final)
+        assert [record.checkpoint for record in await run.steps()] == ["half"]
+        assert await (await run.retry()).result == "half"
+        await client.prune(older_than=0)
+    after = await scans(server, schema)
+    names = ("checkpoints", "journal", "checkpoints_pkey", "checkpoints_run")
+    assert [name for name in names if after[name] > before[name]] == ["checkpoints_pkey", "checkpoints_run"]

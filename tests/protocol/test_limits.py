@@ -16,6 +16,7 @@ from osprotocol import (
     Context,
     RunOptions,
     Timeout,
+    current_step,
     step,
     testing,
     workflow,
@@ -48,6 +49,11 @@ async def ask(ctx: Context, characters: int = 1, times: int = 1) -> None:
 @workflow(name="limits-branch")
 async def branch(ctx: Context, branches: int) -> None:
     await ctx.map(len, [""] * branches)
+
+
+@workflow(name="limits-save")
+async def save(ctx: Context, characters: int) -> None:
+    await ctx.step(lambda: current_step().save_checkpoint("x" * characters))
 
 
 async def execute(client: Client, workflow: Workflow[..., Any], *args: int) -> None:
@@ -113,6 +119,7 @@ WAYS: dict[str, Callable[[Client], object]] = {
     "LABELS_PER_RUN": lambda client: echo.with_options(labels=dict.fromkeys(map(str, range(65)), "x")),
     "INHERITED_CHARACTERS": lambda client: RunOptions(labels={"x" * 128: ""}, inherited_labels=["x" * 128] * 5),
     "LABEL_VALUE_CHARACTERS": lambda client: echo.with_options(labels={"city": "x" * 257}),
+    "CHECKPOINT_BYTES": lambda client: execute(client, save, 65_535),
     "CHILD_DEPTH": lambda client: execute(client, nest),
     "BRANCHES_PER_GATHER": lambda client: execute(client, branch, 10_001),
     "APPROVERS_PER_REQUEST": lambda client: ApprovalConfig(approvers=list(map(str, range(101)))),

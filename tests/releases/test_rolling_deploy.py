@@ -94,12 +94,12 @@ def old(request, worker_of):
 
 
 @asynccontextmanager
-async def only_new(old, *broken):
+async def only_new(old, *broken, **settings):
     """Today's worker, while the old one has no workflows."""
     old.do("forget")
     flows.BROKEN.update(broken)
     try:
-        async with asyncio.timeout(PATIENCE_S), connect(old.url, durability="off") as client:
+        async with asyncio.timeout(PATIENCE_S), connect(old.url, durability="off", **settings) as client:
             yield client
     finally:
         flows.BROKEN.clear()

@@ -131,7 +131,7 @@ def in_memory() -> apsw.Connection:
 
 def plan(query: str) -> list[str]:
     connection = in_memory()
-    numbered = [int(number) for number in re.findall(r"\?(\d)", query)]
+    numbered = [int(number) for number in re.findall(r"\?(\d+)", query)]
     arguments = [None] * (max(numbered) if numbered else query.count("?"))
     return [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {query}", arguments)]
 

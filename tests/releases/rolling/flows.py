@@ -12,6 +12,7 @@ REFUND_MAY_END: dict[str, asyncio.Event] = {}
 LABEL_MAY_END: dict[str, asyncio.Event] = {}
 DAY = timedelta(days=1)
 _HAS_STEP_LIMITS = hasattr(getattr(osprotocol, "RetryLater", None), "pause_limit")
+_HAS_CHECKPOINTS = hasattr(getattr(osprotocol, "CurrentStep", None), "save_checkpoint")
 
 
 def store_something_new(ctx):
@@ -95,6 +96,37 @@ async def shipping(ctx: Context, carrier: str, is_slow: bool) -> str:
     """The deploy of today's worker has given its step a limit."""
     options = {"limit": osprotocol.Limit(1, name=carrier)} if _HAS_STEP_LIMITS else {}
     return await ctx.step(step(**options)(print_label), ctx.id, is_slow)
+
+
+async def load_orders() -> list[str | None]:
+    """Return who has finished, and from which checkpoint. The deploy of today's worker has added the checkpoint."""
+    if not _HAS_CHECKPOINTS:
+        return [osprotocol.__version__, None]
+    current = osprotocol.current_step()
+    if "load hangs" in BROKEN:
+        current.save_checkpoint("half")
+        await asyncio.Event().wait()
+    if "load" in BROKEN:
+        current.save_checkpoint("half")
+        raise ConnectionError("down")
+    return [osprotocol.__version__, current.checkpoint]
+
+
+@workflow(name="rolling.loading")
+async def loading(ctx: Context) -> list[str | None]:
+    return await ctx.step(load_orders)
+
+
+@workflow(name="rolling.loading-twice", retry=Retry(1, delay_ms=DAY, max_delay_ms=None))
+async def loading_twice(ctx: Context, cleans_up: bool) -> list[str | None]:
+    """After a failure, it waits for a message, so that another worker can execute the cleanup."""
+    try:
+        return await ctx.step(load_orders)
+    except Exception:
+        await ctx.wait_for_message("go")
+        if cleans_up:
+            await ctx.step(release)
+        raise
 
 
 @dataclass
