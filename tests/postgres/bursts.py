@@ -602,3 +602,27 @@ async def paused_limit(burst, is_removed):
         define(refused, task)
         await burst.open()
     await burst.finish(runs, "completed")
+
+
+@scenario("current_step.save_checkpoint", "event.long_import", **{how: (how,) for how in ("error", "hang", "deploy")})
+async def continued_import(burst, how):
+    async def load(number: int) -> int:
+        current = current_step()
+        if current.checkpoint is None:
+            current.save_checkpoint(number)
+            if how == "error":
+                raise ConnectionError("no answer")
+            await asyncio.Event().wait()
+        return current.checkpoint
+
+    flow = define(load, task, idle_timeout=10)
+    await burst.open()
+    runs = await burst.start(flow)
+    if how == "deploy":
+        await burst.worker.close()
+        await burst.open()
+    else:
+        await burst.finish(runs, "failed")
+        runs = await burst.each(lambda run: run.retry(), runs)
+    await burst.finish(runs, "completed")
+    assert await burst.each(lambda run: run.result, runs) == list(range(burst.size))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.lab.bugs.automating import BUGS as _AUTOMATING
+from tests.lab.bugs.checkpoints import BUGS as _CHECKPOINTS
 from tests.lab.bugs.crossings import BUGS as _CROSSINGS
 from tests.lab.bugs.integrations import BUGS as _INTEGRATIONS
 from tests.lab.bugs.results import BUGS as _RESULTS
@@ -25,6 +26,7 @@ BUGS: tuple[Bug, ...] = (
     *_INTEGRATIONS,
     *_SAGAS,
     *_STEP_LIMITS,
+    *_CHECKPOINTS,
 )
 
 __all__ = ["BUGS", "Bug", "Cases", "Node"]

@@ -112,7 +112,7 @@ class SimLoop(base_events.BaseEventLoop):
             outcome, error, self.thread_s = None, None, 0.0
             try:
                 outcome = func(*args)
-            except Exception as raised:  # noqa: BLE001 - it goes to who waits for the thread
+            except (Exception, asyncio.CancelledError) as raised:  # noqa: BLE001 - it goes to who waits for the thread
                 error = raised
             self.call_later(self.thread_s + self._node.world.thread_delay_s(), back, outcome, error)
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._client.current import leave
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._foundation import limits
 from osprotocol._foundation.ids import Ids
 from osprotocol.client import Client
 from osprotocol.engine import Engine
@@ -43,6 +44,7 @@ class Node:
         self.skew_us = self.furthest_us = world.skew_us
         self.commits = 0
         self.queues: frozenset[str] | None = None
+        self.grace_ms = limits.SHUTDOWN_GRACE_MS
         self.watches: dict[int, SimWatch] = {}
         self.loop = SimLoop(self)
         self._linger_ms = linger_ms
@@ -100,6 +102,7 @@ class Node:
             linger_ms=self._linger_ms,
             backend=SimMachine(self),
             queues=self.queues,
+            grace_ms=self.grace_ms,
         )
         self.engine = engine
         await engine.begin(worker=self.worker, log_level=logging.INFO)

@@ -6,6 +6,7 @@
 | option of a start | `options.py` | the start has created the run |
 | option of a step, `current_step` | `options.py`, `release.py` | a try of the step begins |
 | limit of a step or task | `limited_steps.py` | a try of the step begins |
+| checkpoint | `imports.py`, `long_imports.py` | a try of an import begins |
 | operation of `ctx`, and its options | `operations.py`, `blocks.py` | the run's code calls it |
 | action | `actions.py`, `office.py` | the engine has accepted it for the run |
 | event | `story.py` | it strikes the run's worker or database before the run's end |
@@ -17,7 +18,9 @@ import random
 
 from tests.lab.sim.crossings.actions import ACTIONS
 from tests.lab.sim.crossings.blocks import SAGA
+from tests.lab.sim.crossings.imports import IDLE_STEP, IDLE_TASK, SAVES
 from tests.lab.sim.crossings.limited_steps import CHANGE, CROWD, OF_STEP, OF_TASK, PAUSE
+from tests.lab.sim.crossings.long_imports import LONG_IMPORT
 from tests.lab.sim.crossings.office import SLOW_WORK
 from tests.lab.sim.crossings.operations import FINALLY, KINDS, UNREAD
 from tests.lab.sim.crossings.options import OPTIONS
@@ -60,6 +63,8 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     PAUSE: (OF_STEP, OF_TASK),
     CROWD: (OF_STEP,),
     CHANGE: ("event.deploy",),
+    SAVES: (WATCHFUL,),
+    LONG_IMPORT: (SAVES,),
 }
 """Each feature, with those of which it needs one in order to happen."""
 FEATURES = (*_NEEDS, SAGA)
@@ -68,7 +73,9 @@ MISHAPS = (UNREAD, "event.outage", SLOW_WORK, "event.fix", "event.cancel_at_end"
 """A world draws these last, so that it is otherwise the same with and without them."""
 STEP_LIMITS = (OF_STEP, OF_TASK, PAUSE, CROWD, CHANGE)
 """It draws these later still."""
-ORDINARY = tuple(feature for feature in FEATURES if feature not in (*MISHAPS, *STEP_LIMITS))
+CHECKPOINTS = (SAVES, LONG_IMPORT, IDLE_STEP, IDLE_TASK)
+"""And these after all others."""
+ORDINARY = tuple(feature for feature in FEATURES if feature not in (*MISHAPS, *STEP_LIMITS, *CHECKPOINTS))
 
 _REAL = "virtual time cannot hold it; tests/processes/test_pairs.py has it"
 EXCUSES = {
@@ -111,7 +118,7 @@ def features_of(number: int) -> frozenset[str]:
     features = with_needs(drawn, chance)
     has_sagas = chance.random() < share / 2  # they also have worlds of their own, in `rollbacks.py`
     features = with_mishaps(features | {SAGA} if has_sagas else features, chance, share / 2)
-    return with_step_limits(features, chance, share / 2)
+    return with_checkpoints(with_step_limits(features, chance, share / 2), chance, share / 2)
 
 
 def with_mishaps(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
@@ -124,6 +131,13 @@ def with_step_limits(features: frozenset[str], chance: random.Random, share: flo
     if chance.random() >= share:
         return features
     return features | with_needs([feature for feature in STEP_LIMITS if chance.random() < 0.8], chance)
+
+
+def with_checkpoints(features: frozenset[str], chance: random.Random, share: float) -> frozenset[str]:
+    """Return these features, in about that share of the worlds with most of the `CHECKPOINTS`."""
+    if chance.random() >= share:
+        return features
+    return features | with_needs([feature for feature in CHECKPOINTS if chance.random() < 0.8], chance)
 
 
 def with_needs(features: list[str], chance: random.Random) -> frozenset[str]:

@@ -11,6 +11,7 @@ from typing import Any
 
 from osprotocol._store.interface import CommitBatch
 from tests.lab.sim.crossings import limited_steps, rules, undos
+from tests.lab.sim.crossings.checkpoints import Warehouse
 from tests.lab.sim.crossings.pairs import Meetings
 from tests.lab.sim.crossings.runs import Books, Run, follow
 from tests.lab.sim.node import Node
@@ -49,6 +50,7 @@ class Ledger(Watcher):
         self.slots = slots
         self.books = Books()
         self.meter = Meter(world)
+        self.warehouse = Warehouse(self)
         self.meetings = Meetings()
         self.note = self.meetings.note
         self.definitions: dict[str, tuple[dict[str, Any], list[str]]] = {}
@@ -106,6 +108,7 @@ class Ledger(Watcher):
         run.positions.add(position)
         self._since_backup.add((run.family, label))
         undos.enter_effect(self, effect)
+        self.warehouse.enter_effect(effect)
         return effect
 
     def committed(self, node: Node, group: CommitBatch) -> None:
@@ -145,6 +148,7 @@ class Ledger(Watcher):
                 self.report(limited_steps.cut_off_while_queued(self, run, event, data, asked))
                 limited_steps.follow_queue(self, run, event, data)
                 undos.enter_event(self, run, event, data, asked)
+                self.warehouse.enter_event(run, event, data)
                 if event.type == "run.retrying":
                     run.tried.clear()
             run.is_under_way = True
@@ -183,5 +187,6 @@ class Ledger(Watcher):
         self.lost_requests = {asked.id for run in self.unfinished() for asked in run.open_requests}
         self.meetings.forget_members()
         self.meter.forget()
+        self.warehouse.restore()
         for (key,) in self.world.rows("SELECT key FROM runs"):
             self.forget(key)

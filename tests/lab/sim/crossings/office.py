@@ -127,6 +127,11 @@ class Office:
             await execution.cancel("the rejection stands", by=by)
             self.world.mark("an operator cancelled after a rejection")
             return "run.cancel"
+        if asked.reason == "mismatch" and "accept" not in asked.prompt and "greeting_ms" in str(asked.run.inputs[-1]):
+            # Only the old release could continue an interrupted step whose argument has changed.
+            self.ledger.forced.add(asked.run.id)
+            await execution.cancel("its code is gone", by=by, graceful=False)
+            return "run.cancel.graceful"
         if asked.kind == "approval":
             edits = request.schema_ is not None and request.revision == 1 and self.chance.random() < 0.3
             value = {"amount": 2} if edits else None

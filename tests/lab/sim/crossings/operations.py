@@ -138,7 +138,8 @@ class Chapter:
     async def run(self, program: list[Work], release: int) -> None:
         """Greet in the words of a release, charge, execute the program, and refund if it is cancelled."""
         self._is_fixed = release >= FIXED
-        await self._effect("greet", release=release % FIXED)
+        duration = {"ms": program[0]["greeting_ms"]} if program and "greeting_ms" in program[0] else {}
+        await self._effect("greet", release=release % FIXED, **duration)
         is_free = bool(program and program[0].get("is_free"))  # a run that has refunded cannot be retried
         try:
             if program and not self._number and not is_free:
@@ -205,6 +206,22 @@ class Chapter:
     async def _race(self, work: Work) -> None:
         await self._ctx.first(*map(self._do, work["inner"]))
 
+    async def _guard(self, work: Work) -> None:
+        try:
+            await self._sequence(work)
+        except Exception as error:
+            await self._effect(f"drop {work['label']}", ms=work["ms"])
+            if not work["is_handled"]:
+                raise
+            self._note_handled(error)
+
+    def _note_handled(self, error: Exception) -> None:
+        run = self._ledger.books.runs[self._ctx.id]
+        run.handled.update(label for label in run.cleanups if label in str(error))
+
+    async def _delegate(self, work: Work) -> None:
+        await self._ctx.run(self._workflows["sim.part"], work["inner"])
+
     async def _raise(self, work: Work) -> None:
         raise ConnectionError(work["label"])
 
@@ -216,9 +233,10 @@ class Chapter:
     async def _saga(self, work: Work) -> None:
         try:
             block = await self._pass_block(work)
-        except Exception:
+        except Exception as error:
             if not work["is_handled"]:
                 raise
+            self._note_handled(error)
             await self._effect(f"handle {work['label']}")
             return
         if work["enclosing"] is not None:
@@ -346,7 +364,7 @@ def argument_of(work: Work) -> Work:
 
 
 def _facts_of_block(work: Work) -> Work:
-    return {name: work[name] for name in ("before", "undo", "hangs", "is_deaf") if name in work}
+    return {name: work[name] for name in ("before", "undo", "hangs", "is_deaf", "stalls", "is_slow") if name in work}
 
 
 def request_options(drawn: dict[str, Any]) -> dict[str, Any]:

@@ -94,6 +94,7 @@ _STEP: _Options = {
     "codec": (_Text(),),
     "ignore_changes": (("work",), ("removed",)),
     "title": ("about {work}",),
+    "idle_timeout": (STEP_TIMEOUT_MS / 1_000,),
 }
 _RUN: _Options = {
     "options": (RunOptions(labels={"plan": "gold"}),),

@@ -10,6 +10,7 @@ from typing import Any
 
 from osprotocol import Context, CurrentStep, Workflow, around_step, current_step, on_start, step, task, workflow
 from osprotocol.errors import TerminalError
+from tests.lab.sim.crossings.imports import SAVES, Importer, draw_long_steps
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.limited_steps import OF_STEP, OF_TASK, PAUSE, draw_releases
 from tests.lab.sim.crossings.operations import Chapter, Work
@@ -31,6 +32,7 @@ BUSY_LOOP = "event.busy_loop"
 WATCHFUL = "current_step.cancelled"
 """Sync steps look at it while they work, and return early or raise when it is set."""
 _LOOK_MS = 50
+_Begun = tuple[Importer | None, Callable[[], str]]
 _TIMED_STEPS: tuple[tuple[str, bool, dict[str, Any]], ...] = (
     ("timed_thread", False, {}),
     ("timed_thread_once", False, {"at_most_once": True}),
@@ -63,6 +65,8 @@ class Code:
         for name, is_async, more in _TIMED_STEPS:
             options = {"timeout": STEP_TIMEOUT_MS / 1_000, **more}
             self.steps[name] = step(name=name, **options)(self._function(options, [], is_async=is_async))
+        for name, options, used in draw_long_steps(draw):
+            self.steps[name] = step(name=name, **options)(self._function(options, used, is_async=name == "import"))
         for name, without in zip(TASKS, draw.chance.sample(("at_most_once", "retry"), 2), strict=True):
             self._draw_definition(name, "task", without)
         for name in (*ROOTS, "sim.part"):
@@ -121,25 +125,28 @@ class Code:
     def _function(self, options: dict[str, Any], features: list[str], *, is_async: bool) -> Any:
         # Steps are told apart by what their closures hold, so they hold only this function.
         _BEGIN[:] = [self._begin]
-        once, is_timed, used = "at_most_once" in options, "timeout" in options, tuple(features)
+        once, used = "at_most_once" in options, tuple(features)
+        timeouts = tuple(name for name in ("timeout", "idle_timeout") if name in options)
 
         async def on_the_loop(work: Any = None) -> str:
-            with _BEGIN[0](work or {"label": "tick"}, used, once, is_timed, False) as end:
-                if work and work.get("ms"):
+            with _BEGIN[0](work or {"label": "tick"}, used, once, timeouts, False) as (importer, end):
+                if importer is not None:
+                    await importer.run()
+                elif work and work.get("ms"):
                     await asyncio.sleep(work["ms"] / 1_000)
                 return end()
 
         def in_a_thread(work: Any = None) -> str:
-            with _BEGIN[0](work, used, once, is_timed, True) as end:
+            with _BEGIN[0](work, used, once, timeouts, True) as (_, end):
                 return end()
 
         return on_the_loop if is_async else in_a_thread
 
     @contextmanager
     def _begin(
-        self, work: Work, features: tuple[str, ...], once: bool, is_timed: bool, in_thread: bool
-    ) -> Iterator[Callable[[], str]]:
-        """Begin an effect, and yield the function that ends it."""
+        self, work: Work, features: tuple[str, ...], once: bool, timeouts: tuple[str, ...], in_thread: bool
+    ) -> Iterator[_Begun]:
+        """Begin an effect. Yield its importer, if it saves checkpoints, and the function that ends it."""
         ledger, world, label = self._ledger, self._world, work["label"]
         current: Any = current_step()
         node, where = world.turning, (current.run_id, current.position)
@@ -154,14 +161,16 @@ class Code:
                 use(current)
                 ledger.note(current.run_id, feature)
         is_watchful = in_thread and WATCHFUL in self._draw.features
-        lingers = in_thread and not is_watchful and (not is_timed or "hangs" in work)
+        lingers = in_thread and not is_watchful and (not timeouts or "hangs" in work)
         linger_ms = work.get("ms", 0) if lingers else 0
         if lingers:
             node.loop.thread_s = linger_ms / 1_000
         ledger.has_slow_threads |= current.name == "slow_thread"
+        saves = SAVES in self._draw.features and work.get("ms") and not once and "hangs" not in work
+        importer = Importer(ledger, effect, work, has_idle_timeout="idle_timeout" in timeouts) if saves else None
 
         def end() -> str:
-            if is_watchful and self._is_told_to_stop(work.get("ms", 0), is_deaf="is_deaf" in work):
+            if is_watchful and self._is_told_to_stop(work, importer):
                 return self._stop_early(label)
             ledger.tries[label] += 1
             if ledger.tries[label] <= work.get("failures", 0):
@@ -176,7 +185,7 @@ class Code:
             return f"did {label}"
 
         try:
-            yield end
+            yield importer, end
         finally:
             effect.until_us = world.now_us + linger_ms * 1_000
             if call is not None:
@@ -199,14 +208,16 @@ class Code:
         self._ledger.note(current_step().run_id, PAUSE)
         return call.refusal()
 
-    def _is_told_to_stop(self, within_ms: int, *, is_deaf: bool) -> bool:
-        """Work for so long in a thread, or until the stop signal is set. A deaf step never looks at that."""
+    def _is_told_to_stop(self, work: Work, importer: Importer | None) -> bool:
+        """Work in a thread to the end, or until the stop signal is set. A deaf step never looks at that."""
         thread, current = threading.current_thread(), current_step()
         assert isinstance(thread, SteppedThread)
         self._ledger.note(current.run_id, WATCHFUL)
-        for _ in range(within_ms // _LOOK_MS):
+        if importer is not None:
+            return importer.run_in_thread()
+        for _ in range(work.get("ms", 0) // _LOOK_MS):
             thread.sleep(_LOOK_MS / 1_000)
-            if not is_deaf and current.cancelled.is_set():
+            if "is_deaf" not in work and current.cancelled.is_set():
                 return True
         return False
 
@@ -218,4 +229,4 @@ class Code:
         return f"{STOPPED}{label}"
 
 
-_BEGIN: list[Callable[..., AbstractContextManager[Callable[[], str]]]] = []
+_BEGIN: list[Callable[..., AbstractContextManager[_Begun]]] = []

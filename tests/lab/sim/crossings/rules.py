@@ -270,9 +270,9 @@ def _may_skip_cleanup(ledger: Ledger, run: Run) -> bool:
 
 
 def unreported_cleanups(ledger: Ledger) -> Iterator[str]:
-    """A cleanup that a cancelled run has reached finishes, or the run's log has an error, unless it was forced."""
+    """A cleanup that a cancelled run has reached finishes, or its code or its log gets the error, unless forced."""
     for run in ledger.runs():
-        unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone - run.failed_before_cancel)
+        unfinished = sorted(run.cleanups - run.done.keys() - run.sagas.undone - run.failed_before_cancel - run.handled)
         if run.status == "cancelled" and unfinished and not _may_skip_cleanup(ledger, run):
             ledger.world.mark("a cleanup did not finish")
             if not any("cleanup" in message for (message,) in ledger.world.rows(_ERRORS, run.id)):

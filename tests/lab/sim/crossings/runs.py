@@ -40,6 +40,8 @@ class Sagas:
         owed: the position of the block of each undo that is committed and has not run, oldest first.
         due: the undos of the blocks whose body the code has left with an exception in this attempt.
         kept: those of the outermost blocks that it has left normally.
+        open_blocks: the positions of the blocks whose start is committed, and their end is not.
+        sealed: the undos of the outermost blocks whose completion is committed, even if no code has got past that.
         skipped: those that a person has given up.
         undone: the steps of rolled-back blocks that have not begun again since.
         message: the last that the code has received in a block.
@@ -52,6 +54,8 @@ class Sagas:
     owed: dict[str, str] = field(default_factory=dict)
     due: set[str] = field(default_factory=set)
     kept: set[str] = field(default_factory=set)
+    open_blocks: set[str] = field(default_factory=set)
+    sealed: set[str] = field(default_factory=set)
     skipped: set[str] = field(default_factory=set)
     undone: set[str] = field(default_factory=set)
     key_by_undo: dict[str, str] = field(default_factory=dict)
@@ -98,6 +102,7 @@ class Run:
         failed_before_cancel: the labels of those whose last try had failed before any cancel.
         in_doubt: the labels of the effects that began, and did not raise an error of their own.
         cleanups: the labels of the cleanup steps that its code has reached in this chapter and attempt.
+        handled: the labels of those whose failure its code has caught, and has not raised again.
         queued: the names of its steps that wait for their turn under a limit, by position.
         inputs: the arguments of each chapter.
         is_under_way: its first commit is over, so no further event is a copy from its source.
@@ -136,6 +141,7 @@ class Run:
     failed_before_cancel: set[str] = field(default_factory=set)
     in_doubt: set[str] = field(default_factory=set)
     cleanups: set[str] = field(default_factory=set)
+    handled: set[str] = field(default_factory=set)
     queued: dict[str | None, str | None] = field(default_factory=dict)
     inputs: list[dict[str, Any]] = field(default_factory=list)
     requests: dict[str, Asked] = field(default_factory=dict)

@@ -15,8 +15,10 @@ from tests.lab.harness import Violation
 from tests.lab.sim.crossings import rules, undos
 from tests.lab.sim.crossings.actions import ACTIONS, start_with_bug
 from tests.lab.sim.crossings.blocks import SAGA, Blocks
+from tests.lab.sim.crossings.imports import SAVES
 from tests.lab.sim.crossings.ledger import Ledger
 from tests.lab.sim.crossings.limited_steps import CHANGE
+from tests.lab.sim.crossings.long_imports import LONG_IMPORT, LongImports
 from tests.lab.sim.crossings.office import Office
 from tests.lab.sim.crossings.operations import argument_of, draw_programs, draw_work
 from tests.lab.sim.crossings.options import CALLBACKS, QUEUES, Draw
@@ -99,6 +101,8 @@ class Crossing:
         node = self.world.new_node(worker=worker, linger_ms=linger_ms, concurrency=concurrency)
         node.loop.has_stepped_threads = WATCHFUL in self._draw.features
         node.queues = frozenset(QUEUES)
+        if SAVES in self._draw.features:  # so that a deploy cuts imports off
+            node.grace_ms = self._chance.choice((100, 100, node.grace_ms))
         self._code.release_by_node[node] = self._release + rules.FIXED * self._is_fixed
 
         async def connect() -> None:
@@ -165,6 +169,7 @@ class Crossing:
             "client.evict": self._evict,
             "client.backup": self._back_up,
             "event.fix": self._fix,
+            LONG_IMPORT: lambda office: LongImports(office, self._stop).provoke(),
         }
         for feature, job in {**ACTIONS, **events}.items():
             if feature in self._draw.features:
@@ -301,9 +306,10 @@ class Crossing:
             ledger.report(*late_votes(world), *early_timers(world))
             ledger.report(*rules.forgotten_replies(ledger), *rules.dropped_answers(ledger))
             ledger.report(*rules.remaining_parts(ledger), *rules.unreported_cleanups(ledger))
-            ledger.report(*undos.unlisted_undos(ledger))
+            ledger.report(*undos.unlisted_undos(ledger), *ledger.warehouse.leftovers())
         if not world.problems and self._draw.features & {"task.keep", "workflow.keep"}:
             self._outlast_keep()
+            ledger.report(*ledger.warehouse.leftovers())
         if not world.problems and "client.delete" not in self._draw.features:  # that dismisses a failure
             ledger.report(*rules.miscounted_failures(ledger))
         if world.problems:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle.state import Event
 from tests.lab.sim.crossings import rules
-from tests.lab.sim.crossings.runs import Asked, Run
+from tests.lab.sim.crossings.runs import Asked, Run, Sagas
 from tests.lab.sim.node import Node
 
 if TYPE_CHECKING:
@@ -135,12 +135,14 @@ def enter_effect(ledger: Ledger, effect: Effect) -> None:
 def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked | None) -> None:
     """Note what an event means for the blocks of a run."""
     sagas = run.sagas
+    _follow_blocks(sagas, event)
     match event.type:
         case "saga.undo-registered":
             assert event.name is not None
             sagas.owed.pop(event.name, None)
             sagas.owed[event.name] = data["saga"]
             sagas.key_by_undo.pop(event.name, None)
+            sagas.sealed.discard(event.name)
         case "step.completed" if event.name in sagas.owed:
             del sagas.owed[event.name]
         case "request.completed" if asked is not None and asked.reason == "undo":
@@ -170,6 +172,18 @@ def enter_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
         for child in ledger.books.runs.values():
             if child.parent is run:
                 child.position = None
+
+
+def _follow_blocks(sagas: Sagas, event: Event) -> None:
+    if event.type == "saga.started":
+        sagas.open_blocks.add(event.position or "")
+    elif event.type == "run.continued":
+        sagas.open_blocks.clear()
+    elif event.type in ("saga.completed", "saga.rolled-back"):
+        block = _block_of(event.position)
+        sagas.open_blocks.discard(block)
+        if event.type == "saga.completed" and not any(_is_within(block, outer) for outer in sagas.open_blocks):
+            sagas.sealed.update(undo for undo, owner in sagas.owed.items() if _is_within(owner, block))
 
 
 def _enter_rollback(ledger: Ledger, run: Run, block: str, cause: str) -> None:
@@ -248,9 +262,15 @@ def wrong_successor(run: Run) -> str | None:
     return f"{run} retries {run.source}, which never ran {abandoned}" if abandoned else None
 
 
+def _first_of_family(run: Run) -> Run:
+    """Return the run with which it all began. A child that is retried by hand has a source, and no parent."""
+    before = run.parent or run.source
+    return run if before is None else _first_of_family(before)
+
+
 def needless_rejection(ledger: Ledger, run: Run, error: Exception) -> str | None:
     """A rollback is no obstacle to a retry, unless force or a person has left something of it out."""
-    relatives = [other for other in ledger.runs() if run.lineage[-1] in other.ancestry[-1].lineage]
+    relatives = [other for other in ledger.runs() if _first_of_family(other) is _first_of_family(run)]
     if run.seen.keys() & {"run.retried", "run.forked"} or any(other.cleanups for other in relatives):
         return None
     if any(other.sagas.has_skip or rules.may_be_forced(ledger, other) or not other.is_final for other in relatives):
@@ -271,5 +291,6 @@ def unlisted_undos(ledger: Ledger) -> Iterator[str]:
     """The log of a run lists the undos that force has skipped."""
     for run in ledger.runs():
         for undo in run.sagas.left:
-            if not any(undo in message for (message,) in ledger.world.rows(_LOG, run.id)):
+            is_listed = any(undo in message for (message,) in ledger.world.rows(_LOG, run.id))
+            if not (is_listed or undo in run.sagas.sealed):
                 yield f"force skipped {undo} of {run}, and its log does not say so"
