@@ -15,7 +15,6 @@ from osprotocol._runtime.stored.markers import SavesCheckpoints, parse_marker
 from osprotocol._store import restore
 from osprotocol._store.checkpoints import CheckpointRow, checkpoints_of_run
 from osprotocol._store.interface import Reader
-from osprotocol._store.rows import event_of_row
 from osprotocol._values.json import decode, reads_stored
 from osprotocol._values.redaction import redact
 from osprotocol.errors import CorruptDatabaseError
@@ -66,7 +65,7 @@ def shown_checkpoints(
     shown = []
     for rows in newest:
         with suppress(CorruptDatabaseError):  # the other steps are still shown
-            if all(_is_valid(reader, row, run) for row in rows):
+            if all(reason_to_start_over(reader, row, run) is None for row in rows):
                 shown.append(_shown(rows, run))
     return [checkpoint for checkpoint in shown if checkpoint.value is not None]
 
@@ -79,12 +78,6 @@ def stored_checkpoints(reader: Reader, run: RunState) -> list[CheckpointRow]:
         return [row for row in checkpoints_of_run(reader, run.key) if row.event >= run.chapter]
     except CorruptDatabaseError:
         return []
-
-
-def _is_valid(reader: Reader, row: CheckpointRow, run: RunState) -> bool:
-    since = map(event_of_row, reader.rows_for_display(*work_query(run.key, row.event, row.position)))
-    has_completed = any((event.type, event.position) == ("step.completed", row.position) for event in since)
-    return not has_completed and reason_to_start_over(reader, row, run) is None
 
 
 @reads_stored

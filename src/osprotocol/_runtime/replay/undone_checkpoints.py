@@ -52,8 +52,8 @@ def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunStat
 
 def _ends(event: Event, step: _Call) -> bool:
     """Return whether the code may have stopped waiting for a step at an event."""
-    has_failed = event.type == "step.failed" and event.position == step.position
-    return has_failed or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
+    is_outcome = event.type in COMPLETIONS and event.position == step.position
+    return is_outcome or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
 
 
 def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call, events: list[Event]) -> str | None:
@@ -129,6 +129,8 @@ def work_query(run: int, event: int, position: str) -> Need:
 def _reason_in(events: Iterable[Event], call: _Call) -> str | None:
     is_cleaning_up = False
     for event in events:
+        if (event.type, event.position) == ("step.completed", call.position):
+            return "a step has completed in its place since"  # or it has itself, on a worker of an earlier release
         if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
             return "its saga has rolled back since"
         if event.type == "run.recovered" and is_cleaning_up:
