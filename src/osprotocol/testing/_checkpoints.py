@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.pools.running_steps import RunningStep
-    from osprotocol.testing.watching import Spot
+    from osprotocol.testing._spots import Spot
 
 
 class Cut(NamedTuple):

@@ -27,12 +27,13 @@ from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.errors import EngineClosedError, LimitExceededError, RunError
 from osprotocol.testing._checkpoints import Cut
+from osprotocol.testing._spots import Spot
 from osprotocol.testing.client import FOR_GOOD_MS, drop
 from osprotocol.testing.clock import START, VirtualClock
 from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.people import People
 from osprotocol.testing.script import Message, Script
-from osprotocol.testing.watching import Notes, Spot, Watched, defined_at
+from osprotocol.testing.watching import Notes, Watched, defined_at
 from osprotocol.workflow import Workflow
 
 _CALM_ROUNDS = 20

@@ -17,13 +17,14 @@ from osprotocol._run import Run
 from osprotocol.errors import InvalidOptionError
 from osprotocol.testing._checkpoints import Cut
 from osprotocol.testing._settings import Settings
+from osprotocol.testing._spots import Spot
 from osprotocol.testing.leaves import Leaves, _outline_of, leaves_of, shown
 from osprotocol.testing.places import count_as_users
 from osprotocol.testing.replays import check_replays
 from osprotocol.testing.sensors import sensing
 from osprotocol.testing.trials import Plan, Trial
 from osprotocol.testing.variables import Variable, Variables, restore
-from osprotocol.testing.watching import Notes, Spot, defined_at, key_of
+from osprotocol.testing.watching import Notes, defined_at, key_of
 
 T = TypeVar("T")
 

@@ -20,17 +20,11 @@ from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.testing._checkpoints import Saves
+from osprotocol.testing._spots import Spot
 from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.places import owner_of
 from osprotocol.testing.variables import Variables
 from osprotocol.workflow import StepDefinition, Workflow, running
-
-
-class Spot(NamedTuple):
-    """A position in a run or one below it, by the same name in every trial."""
-
-    run: str
-    position: str
 
 
 @dataclass(slots=True)
