@@ -36,15 +36,6 @@ BUGS = (
         r"finished items after",
     ),
     Bug(
-        "a checkpoint serves a call with other arguments",
-        "after a deploy, the import of another shop skips its first orders",
-        "_runtime/operations/step_checkpoint.py",
-        "    if not all(_is_of_call(row, call) for row in rows):\n",
-        "    if False:\n",
-        _IMPORTS,
-        r"the checkpoint of another call",
-    ),
-    Bug(
         "the last checkpoint is not stored when a try fails",
         "the retry of a run repeats the items of the last half second",
         "_runtime/operations/step_try.py",

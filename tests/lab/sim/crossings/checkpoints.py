@@ -43,8 +43,9 @@ class Table:
         call: the idempotency key and the argument.
         drops: how often it was emptied.
         newest: the try that has begun last.
-        saver: the try that has saved last; None after a restore, and once the step has started over.
-        excuse: what has happened since that save which allows the step to start over.
+        saver: the try that has saved last; None after a restore.
+        saves: the instant and the number of items of each checkpoint that no try has gone back behind.
+        excuse: what has happened since the step last started over that allows it to do so again.
         unaware: the ids of the child runs that were still at work when an ancestor emptied it.
         is_shared: two runs that do not wait for each other have used it at once, so it proves nothing.
     """
@@ -92,6 +93,10 @@ class Import:
 
 def _first_of_retries(run: Run) -> str:
     return _first_of_retries(run.source) if run.source and run.origin == "retry" else run.id
+
+
+def _first_of_forks(run: Run) -> str:
+    return run.lineage[-1].id
 
 
 def _operations(program: Any) -> Iterator[dict[str, Any]]:
@@ -145,6 +150,8 @@ class Warehouse:
         if effect.node.is_member:
             table.newest = self._unrecorded[effect.run.id, effect.position] = current
             table.saves = [(at_us, count) for at_us, count in table.saves if count <= done]
+            if not (done or self._has_left_its_parent(effect.run)):
+                table.excuse = None
         return current
 
     def store(self, current: Import) -> dict[str, Any]:
@@ -160,7 +167,6 @@ class Warehouse:
         if table.newest is current:
             table.saver = current
             table.saves.append((self._world.now_us, current.done))
-            table.excuse = table.excuse if self._is_left_behind(current) else None
         elif table.newest is not None and table.newest.effect.node is node and not self._has_lost_run(current):
             self._ledger.report(None if table.is_shared else f"{current} has saved after its next try began")
 
@@ -220,15 +226,16 @@ class Warehouse:
     def _excuse(self, run: Run, position: str | None, label: str | None) -> None:
         """Something has happened in a run. With a position, it does not concern the branches beside that."""
         for table in self._tables.values():
-            if table.saver is None or table.excuse is not None:
+            if table.newest is None or table.excuse is not None:
                 continue
-            saver = table.saver.effect
-            for own, at in self._places_of(saver.run, saver.position):
-                if _first_of_retries(own) != _first_of_retries(run):
-                    continue
-                is_itself = label == saver.label or (position == at and label is None)
-                if not (is_itself or (position and at and _is_beside(position, at))):
-                    table.excuse = "other work" if own is saver.run else "work of a parent"
+            effect = table.newest.effect
+            for own, at in self._places_of(effect.run, effect.position):
+                is_parent = own is not effect.run  # then its forks count too, which may use the same table
+                origin_of = _first_of_forks if is_parent else _first_of_retries
+                is_related = origin_of(own) == origin_of(run)
+                is_itself = label == effect.label or (position == at and label is None)
+                if is_related and not (is_itself or (position and at and _is_beside(position, at))):
+                    table.excuse = "work of a parent" if is_parent else "other work"
 
     def _places_of(self, run: Run, position: str | None) -> Iterator[tuple[Run, str | None]]:
         """Yield a run and its ancestors, each with the position at which it waits for the step."""
@@ -237,11 +244,9 @@ class Warehouse:
             if earlier.parent is not None:
                 yield from self._places_of(earlier.parent, earlier.position)
 
-    def _is_left_behind(self, current: Import) -> bool:
-        """Return whether the code that waited for a try may have gone on without it."""
-        return any(run.is_cancelling or run.is_final for run in current.effect.run.ancestry) or bool(
-            current.effect.run.parent
-        )
+    def _has_left_its_parent(self, run: Run) -> bool:
+        """Return whether a run retries a child by hand. Then even earlier work of the parent puts it in doubt."""
+        return run.parent is None and len(list(self._places_of(run, None))) > 1
 
     def _has_lost_run(self, current: Import) -> bool:
         """Return whether the run was taken from the worker of a try, which could then store nothing more."""

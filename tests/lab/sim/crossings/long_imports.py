@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from osprotocol import Retry, Timeout
+from osprotocol import Cancel, Retry, Timeout
 from osprotocol.errors import EngineError, InvalidOptionError, RunError
 from tests.lab.sim.crossings.blocks import Blocks
 from tests.lab.sim.crossings.imports import ITEM_MS, LONG_STEPS
@@ -60,9 +60,9 @@ class LongImports:
         chance = self._chance
         match how:
             case "finally":
-                return self._work("sequence", inner=[work], unlock_ms=chance.choice((0, 50, 150)))
+                return self._work("sequence", inner=[work], unlock_ms=chance.choice((0, 150, 350)))
             case "except":
-                return self._work("guard", inner=[work], ms=chance.choice((0, 50)), is_handled=chance.random() < 0.2)
+                return self._work("guard", inner=[work], ms=chance.choice((0, 150)), is_handled=chance.random() < 0.2)
             case "child":
                 return self._work("delegate", inner=[work | {"is_free": True}])
             case "saga" if "'saga'" not in str(work):
@@ -96,6 +96,7 @@ class LongImports:
         on_timeout: Any = chance.choice(("fail", "cancel"))
         options = {
             "retry": (0.4, Retry(attempts=chance.choice((1, 2)), delay_ms=chance.choice((0, 150)))),
+            "cancel": (0.3, Cancel(graceful_timeout_ms=120)),
             "timeout": (0.15, Timeout(ms=chance.randrange(300, 900), on_timeout=on_timeout)),
         }
         return {name: option for name, (share, option) in options.items() if chance.random() < share}
@@ -114,10 +115,12 @@ class LongImports:
         if is_killed_late:
             await office.nap(1_300, 1_700)
             await self._strike(run, "kill")
+        has_cleanup = any(word in str(run.inputs[0]) for word in ("unlock_ms", "'guard'"))
         for _ in range(3):
             await office.nap(100, self._chance.choice((300, 800, 1_400)))
             with suppress(EngineError, RunError):
-                await self._strike(run, self._chance.choice(_STRIKES))
+                is_cut = has_cleanup and self._chance.random() < 0.35
+                await (self._cut_cleanup_off(run) if is_cut else self._strike(run, self._chance.choice(_STRIKES)))
             await office.find(lambda run=run: [run] if run.is_final else [])  # type: ignore[misc]
             if run.status == "completed":
                 return
@@ -161,3 +164,13 @@ class LongImports:
                 workers[0].die()
             case "stop" if workers:
                 self._stop(workers[0])
+
+    async def _cut_cleanup_off(self, run: Run) -> None:
+        """End a run by force as soon as its cleanup has begun, which may then have no record."""
+        if self._chance.random() < 0.5:
+            await self._strike(run, "cancel")
+        await self._office.find(
+            lambda: [run] if run.is_final or any(label.startswith(("unlock", "drop")) for label in run.begun) else []
+        )
+        for how in ("kill", "force") if self._chance.random() < 0.3 else ("force",):
+            await self._strike(run, how)
