@@ -304,7 +304,7 @@ class Warehouse:
             return
         if event.type in ("step.started", "step.failed", "child.started"):  # no function may have begun
             self._excuse(run, event.position, None)
-        elif event.type == "saga.rolling-back" or (event.type == "run.recovered" and "cancel.delivered" in run.seen):
+        elif event.type == "saga.rolling-back" or self._may_hide_cleanup(run, event, data):
             self._excuse(run, None, event.type)
         if event.type in ("step.completed", "step.failed", "step.retrying"):
             current = self._unrecorded.pop((run.id, event.position), None)
@@ -312,6 +312,12 @@ class Warehouse:
                 self._ledger.report(self._kept_row(current))
             elif current is not None:
                 self._ledger.report(self._false_idle_timeout(current, data.get("error", data)))
+
+    def _may_hide_cleanup(self, run: Run, event: Event, data: Any) -> bool:
+        """Return whether an event may have cut off a cleanup step that has no record yet. A task has none."""
+        if event.type == "run.cancelled":
+            return run.workflow not in rules.TASKS and ("error" in data or rules.may_be_forced(self._ledger, run))
+        return event.type == "run.recovered" and "cancel.delivered" in run.seen
 
     def _kept_row(self, current: Import) -> str | None:
         query = "SELECT value FROM checkpoints WHERE step_key = ?"
