@@ -27,6 +27,15 @@ BUGS = (
         r"and its table lacks",
     ),
     Bug(
+        "a checkpoint survives a cleanup that was cut off",
+        "a cancel runs out of time just after the table is dropped, and the retry imports only the second half",
+        "_runtime/replay/undone_checkpoints.py",
+        "    if _may_hide_cleanup(events, call):\n",
+        "    if False:\n",
+        _IMPORTS,
+        r"and its table lacks",
+    ),
+    Bug(
         "a branch beside a step discards its checkpoint",
         "an import in a gather starts over after each deploy",
         "_runtime/replay/undone_checkpoints.py",
