@@ -121,8 +121,9 @@ class CurrentStep(ABC):
     def save_checkpoint(self, value: Any) -> None:
         """Save how far the step has got, so that its next attempt continues from there. Call it after the work.
 
-        It returns at once, so you can call it for each item, also in threads. The next attempt may run on another
-        machine, and with newer code: do not point into a local file, or behind rows that are not committed.
+        It returns at once, so you can call it for each item. The value must stand for all earlier items too: with a
+        thread pool, save in the loop over ``pool.map(...)``. The next attempt may run on another machine, and with
+        newer code: do not point into a local file, or behind rows that are not committed.
 
         Survives a crash: the last value that was stored, which happens twice a second and when the attempt ends.
 
@@ -132,9 +133,9 @@ class CurrentStep(ABC):
         Raises:
             InvalidValueError: `value` is not JSON data.
             LimitExceededError: `value` is larger than the limit `CHECKPOINT_BYTES`.
-            WorkflowDefinitionError: the step has `transaction=` or `at_most_once`; or it has called another step or
-                task as a plain function, and this is the code of that.
-            asyncio.CancelledError: the attempt is over, after a timeout, a cancel or a deploy. This stops its thread.
+            WorkflowDefinitionError: the step has `transaction=` or `at_most_once`; this is inside Django's
+                ``atomic()``; or this is the code of another step or task, which the step calls as a plain function.
+            asyncio.CancelledError: a timeout, a cancel or a deploy has stopped the attempt. This ends its thread too.
         """
         raise NotImplementedError
 

@@ -32,6 +32,10 @@ def test_no_connection_stays_open_after_a_step_and_the_next_step_works(without_a
     assert without_app[step] == with_app[step] == [["failed" if step == "fail" else 1], [1], 0]
 
 
+def test_a_checkpoint_is_rejected_only_inside_a_transaction(without_app):
+    assert without_app["checkpoints"] == ["failed", 1]
+
+
 def test_a_connection_that_is_shared_between_threads_stays_open(without_app):
     assert without_app["shared"] == [1, True]
 

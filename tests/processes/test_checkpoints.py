@@ -43,7 +43,17 @@ async def on_loop():
 def in_process():
     in_thread()
 
-load = task(name="load", retry=Retry(3, delay_ms=0), process={where!r} == "in_process", idle_timeout={idle})({where})
+def in_tolerant_process():
+    step = current_step()
+    for item in range(step.checkpoint or 0, 6):
+        try:
+            if has_mishap(item):
+                wait_for("go")
+        except Exception:
+            pass
+        step.save_checkpoint(item + 1)
+
+load = task(name="load", retry=Retry(3, delay_ms=0), process="process" in {where!r}, idle_timeout={idle})({where})
 """
 ONCE_MORE = [0, 1, 2, 3, 3, 4, 5]
 """Only the item that was under way is repeated."""
@@ -112,6 +122,13 @@ async def test_a_cancel_and_a_retry_repeat_one_item(site, where):
 async def test_a_hang_repeats_no_finished_item(site, where):
     async with site.client() as client:
         _, _, execution = await reach(site, client, where, idle=3)
+        await execution.result
+    assert items(site) == ONCE_MORE
+
+
+async def test_a_process_that_swallows_its_timeout_does_not_skip_that_item(site):
+    async with site.client() as client:
+        _, _, execution = await reach(site, client, "in_tolerant_process", idle=3)
         await execution.result
     assert items(site) == ONCE_MORE
 

@@ -115,7 +115,11 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         ),
         "run.cancelled": Sample(
             "The run is cancelled, and its cleanup has ended.",
-            _BY | {"error": "why the cleanup did not finish, if it did not"},
+            _BY
+            | {
+                "error": "why the cleanup did not finish, if it did not",
+                "cleanupInterrupted": "true if a forced cancel has ended it",
+            },
             {"status": "cancelled", "data": {"by": "ann", "reason": "not needed"}},
         ),
     },

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
-from pydantic import SecretStr
+from pydantic import BaseModel, SecretStr, create_model
 from sqlalchemy import create_engine
 from sqlalchemy.orm import sessionmaker
 
@@ -21,6 +21,7 @@ from osprotocol._runtime.operations import step_checkpoint
 from osprotocol._runtime.replay import undone_checkpoints
 from osprotocol._store.checkpoints import CheckpointOwner, put_checkpoints
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, RunFailedError, StoreError
+from osprotocol.workflow import known_workflows
 from tests.conformance.scenarios import EmbeddedHarness
 from tests.conformance.scenarios.checkpoints import AT_ONCE, Import, caller_of, retry_failed
 from tests.conformance.scenarios.harness import Latch
@@ -229,6 +230,68 @@ async def test_a_closure_over_another_value_starts_over():
         await h.advance(120)
         await h.result(await h.again(execution))
         assert work.starts == [None, None]
+
+
+# ------------------------------------------------------------- after a deploy
+
+
+class Query(BaseModel):
+    shop: str
+    since: int = 0
+
+
+def pages(work, signature):
+    """Return a function with that signature, which does the work."""
+    names = {"run": work.run, "Query": Query}
+    exec(f"async def load({signature}): await run()", names)
+    return names["load"]
+
+
+async def starts_after_deploy(old, new, *, is_task=False):
+    """Return the checkpoints that two tries get. Each version is a signature, with the arguments of its call."""
+    work, retry = Import(), Retry(1, delay_ms=60_000)
+
+    def deploy(signature, args, kwargs):
+        if is_task:
+            known_workflows().pop("load", None)
+            return h.task(pages(work, signature), retry=retry, version=str(len(signature)))
+        load = step(retry=retry)(pages(work, signature))
+
+        async def flow(ctx):
+            await ctx.step(load, *args, **kwargs)
+
+        return h.define(flow)
+
+    async with EmbeddedHarness() as h:
+        execution = await h.start(deploy(*old), *(old[1] if is_task else ()))
+        await h.crash(h.client)
+        deploy(*new)
+        h.client = await h.connect()
+        await h.advance(120)
+        await h.result(await h.again(execution))
+    return work.starts
+
+
+@pytest.mark.parametrize("is_task", [False, True], ids=["step", "task"])
+async def test_a_new_parameter_with_a_default_keeps_the_checkpoint(is_task):
+    old, new = ("shop: str", ["north"], {}), ("shop: str, size: int = 10", ["north"], {})
+    assert await starts_after_deploy(old, new, is_task=is_task) == [None, 3]
+
+
+async def test_another_default_discards_the_checkpoint():
+    old, new = ("shop, size=10", ["north"], {}), ("shop, size=25", ["north"], {})
+    assert await starts_after_deploy(old, new) == [None, None]
+
+
+async def test_passing_an_argument_by_keyword_keeps_the_checkpoint():
+    old, new = ("shop", ["north"], {}), ("shop", [], {"shop": "north"})
+    assert await starts_after_deploy(old, new) == [None, 3]
+
+
+async def test_a_new_field_with_a_default_keeps_the_checkpoint():
+    older = create_model("Query", shop=str, __module__=__name__)
+    old, new = ("query", [older(shop="north")], {}), ("query", [Query(shop="north")], {})
+    assert await starts_after_deploy(old, new) == [None, 3]
 
 
 # ------------------------------------------------------------- reads and writes

@@ -31,6 +31,9 @@ from osprotocol.protocol.run import RunStatus
 _AUTOMATIC = re.compile(r"expiry|timeout|(run|schedule):.*")
 """Those who cancel and are not people."""
 
+CLEANUP_INTERRUPTED = "cleanupInterrupted"
+"""The field in which ``run.cancelled`` says that a forced cancel has ended a cleanup while that executed."""
+
 
 def complete(transition: Transition, command: Complete) -> None:
     transition.fence(command.epoch)
@@ -104,7 +107,7 @@ def cancel(transition: Transition, command: Cancel) -> None:
     if state.attempt == 0 or not graceful:
         if state.cancel == "none" or command.reason is not None:
             transition.set(cancel_by=command.by, cancel_reason=reason)
-        end_cancelled(transition, None, None)
+        end_cancelled(transition, None, None, interrupts_cleanup=state.cancel == "cancelling" and state.executing)
         transition.reply = "cancelled"
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
         transition.reply = "cancelling" if state.cancel == "cancelling" else "asked"
@@ -235,14 +238,21 @@ def judge_cancel(transition: Transition, command: JudgeCancel) -> None:
 
 
 def end_cancelled(
-    transition: Transition, reason: str | None, by: str | None, unfinished: UnfinishedCleanup | None = None
+    transition: Transition,
+    reason: str | None,
+    by: str | None,
+    unfinished: UnfinishedCleanup | None = None,
+    *,
+    interrupts_cleanup: bool = False,
 ) -> None:
     """End the run as `cancelled`. The reason and actor of a requested cancel override those from the code."""
     state = transition.state
     reason = state.cancel_reason if state.cancel_by is not None else reason
     by = state.cancel_by if state.cancel_by is not None else by
     transition.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or transition.now)
-    data = {"by": by, "reason": reason}
+    data: dict[str, object] = {"by": by, "reason": reason}
+    if interrupts_cleanup:
+        data[CLEANUP_INTERRUPTED] = True
     if unfinished is None:
         transition.end(RunStatus.CANCELLED, "run.cancelled", data)
         return

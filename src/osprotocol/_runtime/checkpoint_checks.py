@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import operator
 from collections.abc import Callable
@@ -10,6 +11,7 @@ from typing import Any
 from osprotocol._definition.direct_calls import direct_call
 from osprotocol._definition.options import StepOptions
 from osprotocol._foundation import limits
+from osprotocol._runtime import django_connections
 from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem, path_to
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
@@ -51,8 +53,27 @@ def check_may_use_checkpoint(
     is_passed_on_by_decorator = inner.name == step and has_same_shape and has_same_values
     if not is_passed_on_by_decorator:
         problem = f"it calls {inner.name} as a plain function, and all such calls would share one checkpoint"
-        advice = "call that with ctx.step or ctx.run, bind arguments with functools.partial, and put @step on top"
+        advice = "let a workflow call it with ctx.step or ctx.run, or remove its decorator if it is only a helper"
         raise WorkflowDefinitionError(f"step {step!r}", f"{problem}; {advice}")
+
+
+def check_no_open_transaction(step: str) -> None:
+    """Check that this thread has no rows that Django may still roll back.
+
+    Raises:
+        WorkflowDefinitionError: it is inside ``atomic()``.
+    """
+    if django_connections.is_in_transaction():
+        problem = "it saves a checkpoint inside atomic(), so a rollback would lose the items before that"
+        raise WorkflowDefinitionError(f"step {step!r}", f"{problem}; put atomic() around each item, and save after it")
+
+
+def stopped_try(step: str) -> asyncio.CancelledError:
+    """Return the error of a save in a try that is over, or was told to stop.
+
+    Its last item may have been interrupted, and whatever it does from here on, the next try does again.
+    """
+    return asyncio.CancelledError(f"this try of step {step!r} is over")
 
 
 def dump_checkpoint(step: str, value: Any) -> str:

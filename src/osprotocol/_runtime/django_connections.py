@@ -43,6 +43,16 @@ def is_set_up() -> bool:
     return bool(settings.configured)
 
 
+def is_in_transaction() -> bool:
+    """Return whether this thread is inside ``atomic()``. The block that a test case has opened does not count."""
+    if not is_set_up():
+        return False
+    from django.db import connections
+
+    blocks = (block for connection in connections.all(initialized_only=True) for block in connection.atomic_blocks)
+    return any(not getattr(block, "_from_testcase", False) for block in blocks)
+
+
 def step_threads(concurrency: int) -> int:
     """Return how many sync steps a worker executes at once. With Django, each of them may hold a connection.
 

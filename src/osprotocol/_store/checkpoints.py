@@ -15,15 +15,15 @@ class CheckpointOwner(NamedTuple):
     Attributes:
         step_key: its idempotency key.
         step: its name.
-        arguments: the digest of the data in its arguments.
-        surroundings: the digest of what it gets from a closure, or from the attributes of objects.
+        arguments: its fingerprint, with the names of its arguments, as in the column ``digest`` of the journal.
+        defaults: JSON of the digests of the default values that it uses, by parameter.
     """
 
     step_key: str
     position: str
     step: str
     arguments: str
-    surroundings: str
+    defaults: str
 
 
 class CheckpointRow(NamedTuple):
@@ -44,7 +44,7 @@ class CheckpointRow(NamedTuple):
     position: str
     step: str
     arguments: str
-    surroundings: str
+    defaults: str
     saved_at: int
     value: str
 

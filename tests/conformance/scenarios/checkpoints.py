@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 
 from osprotocol.context import current_step
-from osprotocol.errors import RunFailedError, StepFailedError
+from osprotocol.errors import InvalidTransitionError, RunFailedError, StepFailedError
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
@@ -250,7 +250,7 @@ async def a_step_after_the_failure_discards_the_checkpoint(h):
     work = Import()
     retry = await retry_failed(h, await h.start(with_cleanup(h, lambda ctx: ctx.step(work.run))))
     assert work.starts == [None, None]
-    assert any("step run starts over" in line and "note has run since" in line for line in await h.log(retry))
+    assert any("step run starts over" in line and "note has run after it" in line for line in await h.log(retry))
 
 
 @scenario(7)
@@ -352,6 +352,51 @@ async def a_cleanup_after_hosted_code_gave_up_discards_the_checkpoint(h):
     await h.error(execution, RunFailedError)
     await (await execution.retry()).wait()
     assert set(work.starts) == {None}
+
+
+@scenario(5)
+async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
+    """A forced cancel ends a `finally` step before that has a record, and the retry still starts over."""
+    work, cleanup = Import(latch := Latch()), Latch()
+
+    async def flow(ctx):
+        try:
+            await ctx.step(work.run)
+        finally:
+            await ctx.step(cleanup.step)
+
+    execution = await h.start(h.define(flow))
+    await latch.reached.wait()
+    await execution.cancel()
+    await cleanup.reached.wait()
+    await execution.cancel(graceful=False)
+    await execution.wait()
+    cleanup.opened.set()
+    with suppress(InvalidTransitionError):  # on a slow machine the cleanup has its record, which rules out a retry
+        await h.result(await execution.retry())
+    assert set(work.starts) == {None}
+
+
+@scenario(5)
+async def a_step_that_swallows_its_cancel_saves_nothing_more(h):
+    """The item that a cancel has interrupted is repeated, even if the step's code has gone on to the next."""
+    latch, done = Latch(), []
+
+    async def work():
+        for item in range(current_step().checkpoint or 0, 3):
+            with suppress(asyncio.CancelledError):
+                if item == 1:
+                    await latch.step()
+                done.append(item)
+            current_step().save_checkpoint(item + 1)
+
+    execution = await h.start(h.task(work))
+    await latch.reached.wait()
+    await execution.cancel()
+    await execution.wait()
+    latch.opened.set()
+    await h.result(await execution.retry())
+    assert done == [0, 1, 2]
 
 
 @scenario(7)

@@ -10,7 +10,7 @@ from asgiref.sync import sync_to_async
 from django.db import connection, connections, transaction
 from django.db.backends.signals import connection_created
 
-from osprotocol import Context, connect, workflow
+from osprotocol import Context, connect, current_step, workflow
 from osprotocol._foundation.exit import process_exit
 from tests.patience import PATIENCE_S
 
@@ -53,6 +53,18 @@ def fail():
 def stay_in_atomic():
     transaction.atomic().__enter__()
     return query()
+
+
+def save_in_atomic():
+    with transaction.atomic():
+        current_step().save_checkpoint(query())
+
+
+def save_after_atomic():
+    with transaction.atomic():
+        value = query()
+    current_step().save_checkpoint(value)
+    return current_step().checkpoint
 
 
 def share():
@@ -119,6 +131,7 @@ async def main(threads):
         facts["peak"] = max(await outcome("meet", 3 * threads))
         for name in ("query", "fail", "query_async", "return_coroutine", "stay_in_atomic"):
             facts[name] = [await outcome(name), await outcome("query"), await open_when_idle()]
+        facts["checkpoints"] = await outcome("save_in_atomic") + await outcome("save_after_atomic")
         facts["shared"] = await outcome("share") + await outcome("unshare")
         facts["cursor"] = [await beside_a_long_step("query_async"), await open_when_idle()]
 

@@ -9,7 +9,7 @@ CREATE TABLE {schema}.checkpoints (
   position text NOT NULL,
   step text NOT NULL,
   arguments text NOT NULL,
-  surroundings text NOT NULL,
+  defaults text NOT NULL,
   saved_at bigint NOT NULL,
   value text NOT NULL,
   PRIMARY KEY (step_key, call_key)

@@ -13,6 +13,7 @@ from itertools import chain
 from typing import Any
 
 from osprotocol._lifecycle.positions import group_of, host_of, is_beside, parts
+from osprotocol._runtime.calls.checkpoint_owners import checkpoint_owner, is_checkpoint_of
 from osprotocol._runtime.calls.describe import Caller, DescribedStep, OperationCall
 from osprotocol._runtime.calls.edits import Edit, accepted_edits, edit_of
 from osprotocol._runtime.calls.identity import Likeness
@@ -39,7 +40,8 @@ from osprotocol.errors import InvalidValueError
 
 __all__ = [
     "INPUT", "NEW_ID", "Conflict", "Difference", "Likeness", "Match", "Matcher", "accepted_edits", "advice_for",
-    "after_crash", "difference_of", "is_edit_of", "is_same_input", "misfit", "suspects", "uncertain_call_request",
+    "after_crash", "checkpoint_owner", "difference_of", "is_checkpoint_of", "is_edit_of", "is_same_input", "misfit",
+    "suspects", "uncertain_call_request",
 ]  # fmt: skip
 
 

@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager, nullcontext
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._runtime.calls.compare import checkpoint_owner
 from osprotocol._runtime.calls.describe import Arguments, CallArguments, DescribedStep, copied, titled
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -15,7 +16,6 @@ from osprotocol._runtime.core.pools.checkpoints import Checkpoints
 from osprotocol._runtime.operations.single_use import Bookmarks, Originals, iterators_of, register_iterators
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.stored.fingerprints import CallDetails, with_details, with_names
-from osprotocol._store.checkpoints import CheckpointOwner
 from osprotocol._values.annex import has_annex
 from osprotocol._values.large import LARGE_BYTES
 from osprotocol.errors import StepTimedOutError
@@ -124,16 +124,13 @@ class StepCall(DescribedStep):
             originals.warn_of_changes(attempt, self.branch, self.name)
 
     @property
-    def checkpoint_owner(self) -> CheckpointOwner:
-        """What tells its checkpoint from those of other calls."""
-        key = self.key or f"{self.attempt.claim.state.root_of_steps}:{self.position}"
-        identity = self.fingerprint.identity
-        surroundings = "" if identity is None else identity.held + identity.attributes
-        return CheckpointOwner(key, self.position, self.name, self.arguments.digest, surroundings)
+    def idempotency_key(self) -> str:
+        """Its `key`, or else the one that derives from its position."""
+        return self.key or f"{self.attempt.claim.state.root_of_steps}:{self.position}"
 
     def begin_checkpoints(self, loaded: Mapping[str, str]) -> Checkpoints:
         """Set `checkpoints`, and return it."""
-        self.checkpoints = Checkpoints(self.attempt.journal, self.checkpoint_owner, loaded)
+        self.checkpoints = Checkpoints(self.attempt.journal, checkpoint_owner(self, self.idempotency_key), loaded)
         return self.checkpoints
 
     def redefine(self, definition: StepDefinition, key: str | None = None) -> None:

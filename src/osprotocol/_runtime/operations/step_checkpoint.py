@@ -6,6 +6,7 @@ from functools import partial
 
 from osprotocol._foundation.clock import to_iso
 from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.calls.compare import is_checkpoint_of
 from osprotocol._runtime.core.pools.checkpoints import delete_stored
 from osprotocol._runtime.operations.lookups import find
 from osprotocol._runtime.operations.step_call import StepCall
@@ -26,14 +27,14 @@ async def load_checkpoint(call: StepCall) -> None:
     attempt = call.attempt
     if not attempt.history.markers.has(WHOLE_RUN, SavesCheckpoints(call.name)):
         return  # no step of this name has stored one, in this run or in one that it continues
-    step_key = call.checkpoint_owner.step_key
+    step_key = call.idempotency_key
     await attempt.pass_boundary(call.branch, durable=True)  # so that the read finds all that has run since
     query = partial(_read, step_key, attempt.claim.state)
     rows, reason = await find(attempt, call.branch, query, is_long=True, for_outcome=False)
     if not rows:
         return
-    if not all(_is_of_call(row, call) for row in rows):
-        reason = "it was saved by a call with other arguments"
+    if not all(is_checkpoint_of(row, call) for row in rows):
+        reason = "it was saved by a call with other arguments or defaults"
     checkpoint = f"its checkpoint of {to_iso(max(row.saved_at for row in rows))}"
     if reason is None:
         call.begin_checkpoints({row.call_key: row.value for row in rows})
@@ -48,11 +49,3 @@ def _read(step_key: str, run: RunState, reader: Reader) -> tuple[list[Checkpoint
     """Return the stored checkpoints of a step, and why their work may have been undone."""
     rows = checkpoints_of_step(reader, step_key)
     return rows, next(filter(None, (reason_to_start_over(reader, row, run) for row in rows)), None)
-
-
-def _is_of_call(row: CheckpointRow, call: StepCall) -> bool:
-    if (row.step, row.arguments) != (call.name, call.arguments.digest):
-        return False
-    # Empty also for objects that exist outside the run, such as a client, whose attributes change all the time.
-    surroundings = call.identify().stable
-    return not surroundings or surroundings == row.surroundings

@@ -16,7 +16,12 @@ from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.packages import application_packages
 from osprotocol._foundation.root_handler import RootHandler, watch_logging
 from osprotocol._runtime import own_logging
-from osprotocol._runtime.checkpoint_checks import check_may_use_checkpoint, dump_checkpoint
+from osprotocol._runtime.checkpoint_checks import (
+    check_may_use_checkpoint,
+    check_no_open_transaction,
+    dump_checkpoint,
+    stopped_try,
+)
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
@@ -146,6 +151,9 @@ class ProcessStep(CurrentStep):
         check_may_use_checkpoint(self.name, self._checkpoint_conflict, self.call)
         if self._events.is_forked:
             raise ForkedProcessError()
+        check_no_open_transaction(self.name)
+        if self._cancelled.is_set():
+            raise stopped_try(self.name)  # code that has caught its timeout may have skipped an item
         self._checkpoint = dump_checkpoint(self.name, value)
         # Each is sent at once, unlike progress: a crash, or a hang that holds the GIL, must not lose it.
         self._events.send("checkpoint", self.number, self._checkpoint)

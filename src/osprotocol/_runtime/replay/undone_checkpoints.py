@@ -8,11 +8,12 @@ The journals tell, so it does not matter which process, or which release, has ex
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import dropwhile
 from typing import NamedTuple
 
 from osprotocol._foundation.clock import to_iso
+from osprotocol._lifecycle.completion import CLEANUP_INTERRUPTED
 from osprotocol._lifecycle.positions import HOSTED, behind, group_of, host_of, is_beside
 from osprotocol._lifecycle.saga_records import ROLLING_BACK
 from osprotocol._lifecycle.state import Event, RunState
@@ -52,8 +53,7 @@ def reason_to_start_over(reader: Reader, checkpoint: CheckpointRow, run: RunStat
 
 def _ends(event: Event, step: _Call) -> bool:
     """Return whether the code may have stopped waiting for a step at an event."""
-    is_outcome = event.type in COMPLETIONS and event.position == step.position
-    return is_outcome or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
+    return _is_outcome_of(event, step) or event.type in (CANCEL, ROLLING_BACK, *SETTING_ASIDE)
 
 
 def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call, events: list[Event]) -> str | None:
@@ -61,10 +61,11 @@ def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call
     retries = _retries_between(reader, first, last)
     if retries is None:
         return _UNKNOWN
-    for retry in retries:
-        # What precedes its first claim was copied from its source.
-        events += dropwhile(lambda event: event.type != "run.claimed", _work_since(reader, retry, 0, call.position))
     reason = _reason_in(events, call)
+    for retry in retries:
+        work = _work_since(reader, retry, 0, call.position)
+        own_events = dropwhile(lambda event: event.type != "run.claimed", work)  # the others are copies
+        reason = reason or _reason_in(list(own_events), call)
     if reason is None and first.is_final:  # until then, its parent waits for it
         return _reason_in_parents(reader, first, last, call.at)
     return reason
@@ -126,20 +127,39 @@ def work_query(run: int, event: int, position: str) -> Need:
 # ------------------------------------------------------------- within one journal
 
 
-def _reason_in(events: Iterable[Event], call: _Call) -> str | None:
-    is_cleaning_up = False
+def _reason_in(events: Sequence[Event], call: _Call) -> str | None:
     for event in events:
-        if (event.type, event.position) == ("step.completed", call.position):
-            return "a step has completed in its place since"  # or it has itself, on a worker of an earlier release
-        if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
-            return "its saga has rolled back since"
-        if event.type == "run.recovered" and is_cleaning_up:
-            return "a worker was lost in the cleanup after a cancel"  # short steps leave no record then
-        is_cleaning_up = is_cleaning_up or event.type == CANCEL
         for other in _executed_by(event, call):
             if _follows(other, call):
-                return f"{other.name} has run since, and may have undone its work"
+                return f"{other.name} has run after it in the same code, and may have undone its work"
+        if event.type == ROLLING_BACK and call.position.startswith(f"{group_of(event.position or '')}."):
+            return "its saga has rolled back since"
+        if (event.type, event.position) == ("step.completed", call.position):
+            return "it has completed since"  # on a worker of an earlier release, which deletes no checkpoint
+    if _may_hide_cleanup(events, call):
+        return "the code that followed was cut off, and may have undone its work"
     return None
+
+
+def _may_hide_cleanup(events: Iterable[Event], call: _Call) -> bool:
+    """Return whether the code after a call was cut off. Its steps have no record in their first moments."""
+    has_outcome = has_cancel = False
+    for event in events:
+        if event.type in SETTING_ASIDE:
+            has_outcome = False  # the next attempt makes the call again
+        has_outcome = has_outcome or _is_outcome_of(event, call)
+        has_cancel = has_cancel or event.type == CANCEL
+        if event.type == "run.recovered" and (has_outcome or has_cancel):
+            return True
+        if event.type == "run.cancelled":
+            end = decode(event.value)
+            was_forced_at_once = has_outcome and not has_cancel
+            return was_forced_at_once or "error" in end or CLEANUP_INTERRUPTED in end
+    return False
+
+
+def _is_outcome_of(event: Event, call: _Call) -> bool:
+    return event.type in COMPLETIONS and event.position == call.position
 
 
 def _executed_by(event: Event, call: _Call) -> Iterator[_Call]:
@@ -152,7 +172,7 @@ def _executed_by(event: Event, call: _Call) -> Iterator[_Call]:
         # An earlier step that has timed out may end at any time.
         late = behind([decode(event.value)["key"]], [call.position])
         yield from (_Call(position, event.name or "", began_at) for position in late)
-    elif event.type.startswith(("step.", "child.")) and not is_reused:
+    elif (event.type.startswith("step.") or event.type == "child.started") and not is_reused:
         yield _Call(event.position or "", event.name or "", began_at)
 
 

@@ -424,7 +424,7 @@ CREATE TABLE checkpoints (
   position TEXT NOT NULL,
   step TEXT NOT NULL,
   arguments TEXT NOT NULL,
-  surroundings TEXT NOT NULL,
+  defaults TEXT NOT NULL,
   saved_at INTEGER NOT NULL,
   value TEXT NOT NULL,
   PRIMARY KEY (step_key, call_key)

@@ -21,7 +21,14 @@ from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import SPENT, amounts
-from osprotocol._runtime.checkpoint_checks import check_may_use_checkpoint, conflict_with_checkpoints, dump_checkpoint
+from osprotocol._runtime.checkpoint_checks import (
+    check_may_use_checkpoint,
+    check_no_open_transaction,
+    conflict_with_checkpoints,
+    dump_checkpoint,
+    stopped_try,
+)
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.claim import Claim, StepRef
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.map_progress import Progress
@@ -64,6 +71,7 @@ class Described(Protocol):
     definition: StepDefinition
     key: str | None
     title: str | None
+    branch: Branch
     checkpoints: Checkpoints | None
 
     def entry(self, type: str) -> c.Entry: ...
@@ -293,9 +301,16 @@ class RunningStep(CurrentStep):
 
     def save_checkpoint(self, value: Any) -> None:
         check_may_use_checkpoint(self.name, self.checkpoint_conflict, self.call)
-        if not self.keep_checkpoint(dump_checkpoint(self.name, value)):
-            # All that an abandoned thread does from here on, the next try does again.
-            raise asyncio.CancelledError(f"this try of step {self.name!r} is over")
+        check_no_open_transaction(self.name)
+        json = dump_checkpoint(self.name, value)
+        if self._may_have_caught_stop() or not self.keep_checkpoint(json):
+            raise stopped_try(self.name)
+
+    def _may_have_caught_stop(self) -> bool:
+        """Return whether its code was interrupted. A handler around an item would then have skipped that item."""
+        branch = self._described.branch
+        has_run_cancel = self.run.state.cancel == "cancelling" and branch.has_pending_cancel
+        return has_run_cancel or branch.is_withdrawn or threading.Event.is_set(self.cancelled)
 
     def keep_checkpoint(self, json: str) -> bool:
         """Save checked JSON, from any thread. Return False if the try is over: the next one has the checkpoint."""
