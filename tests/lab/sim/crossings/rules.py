@@ -53,7 +53,7 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             return _skipped_cleanup(ledger, run)
         case "run.cancelled" if not run.sagas.was_cut_off:
             return _skipped_cleanup(ledger, run)
-        case "run.failed" if run.source is not None and "cannot retry because" in data["message"]:
+        case "run.failed" if "cannot retry because" in data["message"] and _may_meet_other_retry(ledger, run):
             ledger.world.mark("two retries wanted one child run")
         case "run.failed" if not _is_expected(run, data):
             return f"{run} failed with {data['type']}, which its code does not raise: {data['message']}"
@@ -81,6 +81,12 @@ def wrong_event(ledger: Ledger, run: Run, event: Event, data: Any, asked: Asked 
             ledger.books.approvals[asked.prompt].add(asked.id)
             return _wrong_approval_by_timeout(ledger, asked) if asked.outcome == "expired" else None
     return None
+
+
+def _may_meet_other_retry(ledger: Ledger, run: Run) -> bool:
+    """Return whether a run is a retry or fork, or has retried itself after a person retried or forked its child."""
+    sources = (other.source for other in ledger.books.runs.values() if other.parent is None)
+    return run.source is not None or ("run.retrying" in run.seen and any(one and one.parent is run for one in sources))
 
 
 def _is_expected(run: Run, error: dict[str, Any]) -> bool:
