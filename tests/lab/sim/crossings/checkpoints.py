@@ -240,7 +240,7 @@ class Warehouse:
     def _places_of(self, run: Run, position: str | None) -> Iterator[tuple[Run, str | None]]:
         """Yield a run and its ancestors, each with the position at which it waits for the step."""
         yield run, position
-        for earlier in takewhile(lambda earlier: earlier.origin != "fork", run.lineage):
+        for earlier in run.lineage:  # the retry of a parent continues even a fork of its child
             if earlier.parent is not None:
                 yield from self._places_of(earlier.parent, earlier.position)
 

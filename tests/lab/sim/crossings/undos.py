@@ -258,7 +258,8 @@ def wrong_successor(run: Run) -> str | None:
     """No retry follows a forced or skipped undo."""
     if run.source is None or run.origin != "retry":
         return None
-    abandoned = [*run.source.sagas.left, *sorted(run.source.sagas.skipped)]
+    sagas = run.source.sagas
+    abandoned = [*(undo for undo in sagas.left if undo not in sagas.sealed), *sorted(sagas.skipped)]
     return f"{run} retries {run.source}, which never ran {abandoned}" if abandoned else None
 
 
