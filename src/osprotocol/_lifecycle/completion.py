@@ -105,10 +105,7 @@ def cancel(transition: Transition, command: Cancel) -> None:
     graceful = _is_graceful(transition, command)
     reason = command.reason if command.reason is not None else transition.policy.cancel_reason
     if state.attempt == 0 or not graceful:
-        if state.cancel == "none" or command.reason is not None:
-            transition.set(cancel_by=command.by, cancel_reason=reason)
-        end_cancelled(transition, None, None, interrupts_cleanup=state.cancel == "cancelling" and state.executing)
-        transition.reply = "cancelled"
+        _cancel_at_once(transition, command, reason)
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
         transition.reply = "cancelling" if state.cancel == "cancelling" else "asked"
     elif state.judged and not command.following and state.attempt_at is not None:
@@ -118,6 +115,14 @@ def cancel(transition: Transition, command: Cancel) -> None:
     else:
         begin_cancel(transition, command.by, reason, is_confirmed=command.is_confirmed)
         transition.reply = "cancelling"
+
+
+def _cancel_at_once(transition: Transition, command: Cancel, reason: str | None) -> None:
+    state = transition.state
+    if state.cancel == "none" or command.reason is not None:
+        transition.set(cancel_by=command.by, cancel_reason=reason)
+    end_cancelled(transition, None, None, interrupts_cleanup=state.cancel == "cancelling" and state.executing)
+    transition.reply = "cancelled"
 
 
 def _is_graceful(transition: Transition, command: Cancel) -> bool:
