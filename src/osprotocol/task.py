@@ -108,7 +108,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         if is_workflow_call or running.get() is None:
             return cast(C, function(*args, **kwargs))
         call = DirectCall(self._step.options.name, args, kwargs)
-        with call.executing():
+        with call:
             result = function(*args, **kwargs)
         return cast(C, call.awaiting(result) if inspect.iscoroutine(result) else result)
 

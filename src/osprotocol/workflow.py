@@ -287,7 +287,7 @@ def _plain(function: Callable[..., Any], options: StepOptions) -> Callable[..., 
             caller._note_limited_call(options.name, options.limit)
         if caller is not None and caller._watches_direct_calls:
             caller._note_direct_call(getattr(function, "__name__", options.name), options_in_force(options))
-        return nullcontext() if caller is None else DirectCall(options.name, args, kwargs).executing()
+        return nullcontext() if caller is None else DirectCall(options.name, args, kwargs)
 
     if inspect.iscoroutinefunction(function):
 

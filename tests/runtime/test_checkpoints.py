@@ -4,6 +4,7 @@ import asyncio
 import enum
 import functools
 import threading
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
@@ -186,6 +187,28 @@ async def test_a_step_with_a_checkpoint_may_call_other_steps_as_plain_functions(
             return current_step().checkpoint
 
         assert await h.result(await h.start(h.task(work))) == 1
+
+
+@dataclass(frozen=True)
+class RefusedError(Exception):
+    reason: str
+
+
+@pytest.mark.parametrize("kind", ["step", "task"])
+async def test_a_plain_call_of_another_step_passes_a_frozen_exception_on(kind):
+    def refuse():
+        raise RefusedError("closed")
+
+    async with EmbeddedHarness() as h:
+        inner = step(refuse) if kind == "step" else h.task(refuse)
+
+        def work():
+            try:
+                inner()
+            except RefusedError as error:
+                return error.reason
+
+        assert await h.result(await h.start(h.task(work))) == "closed"
 
 
 async def test_a_step_below_another_decorator_has_its_checkpoint():

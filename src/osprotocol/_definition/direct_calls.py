@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable
+from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 
@@ -16,26 +16,24 @@ _OPTIONS: Final = (
 _EARLIER_RUNS: Final = "If earlier runs may continue or be retried, keep the old call for them with ctx.patched"
 
 
-class DirectCall(NamedTuple):
-    """A step or task that the code of a step calls as a plain function."""
+class DirectCall:
+    """A step or task that the code of a step calls as a plain function. Within ``with``, it is the `direct_call`."""
 
-    name: str
-    args: tuple[Any, ...]
-    kwargs: dict[str, Any]
+    def __init__(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        self.name, self.args, self.kwargs = name, args, kwargs
 
-    @contextmanager
-    def executing(self) -> Iterator[None]:
-        """Make it the `direct_call` within the block."""
-        token = direct_call.set(self)
-        try:
-            yield
-        finally:
-            direct_call.reset(token)
+    # Not with `contextmanager`, which would assign to the block's exception, and that may be frozen.
+    def __enter__(self) -> None:
+        self._token = direct_call.set(self)
+
+    def __exit__(self, *error: object) -> None:
+        with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in any context
+            direct_call.reset(self._token)
 
     async def awaiting(self, result: Awaitable[Any]) -> Any:
         """Make it the `direct_call` while its coroutine executes."""
         __tracebackhide__ = True
-        with self.executing():
+        with self:
             return await result
 
 
