@@ -109,9 +109,9 @@ ROOM = {
     "attempts, linger_ms 0": (153, 59, 22, 4, 4, 3, 0),
     "asked": (170, 133, 20, 5, 4, 3, 3),
     "asked, linger_ms 0": (189, 138, 20, 5, 4, 3, 3),
-    "upkeep": (296, 369, 30, 19, 5, 6, 13),
-    "new file": (463, 265, 27, 14, 4, 4, 7),
-    "old file": (409, 191, 21, 7, 4, 3, 7),
+    "upkeep": (296, 385, 30, 19, 5, 6, 13),
+    "new file": (475, 278, 27, 14, 4, 4, 7),
+    "old file": (426, 197, 21, 7, 4, 3, 7),
 }
 """How many calls of each kind the cases of a play reach: an eighth more than it makes. The numbers of cases follow."""
 

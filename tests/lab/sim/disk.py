@@ -89,6 +89,8 @@ class Disk:
         """The world is over: empty the file for the next."""
         self._patches.close()
         self._cleaner.execute(self._wipe)
+        # Or a prune in the next world would free these pages, in a commit that the first world lacks.
+        self._cleaner.execute("PRAGMA incremental_vacuum").fetchall()
 
     @property
     def is_ours(self) -> bool:
