@@ -43,14 +43,18 @@ def is_set_up() -> bool:
     return bool(settings.configured)
 
 
+def open_blocks(connection: Any) -> list[Any]:
+    """Return the open ``atomic()`` blocks of a connection, except those of a test, which never commit."""
+    return [block for block in connection.atomic_blocks if not block._from_testcase]
+
+
 def is_in_transaction() -> bool:
     """Return whether this thread is inside ``atomic()``. The block that a test case has opened does not count."""
     if not is_set_up():
         return False
     from django.db import connections
 
-    blocks = (block for connection in connections.all(initialized_only=True) for block in connection.atomic_blocks)
-    return any(not getattr(block, "_from_testcase", False) for block in blocks)
+    return any(map(open_blocks, connections.all(initialized_only=True)))
 
 
 def step_threads(concurrency: int) -> int:

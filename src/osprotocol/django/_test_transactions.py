@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from django.db import connections
 
-from osprotocol.django.transactions import AfterCommit, _is_committed_by_hand, _is_in_test, _register, open_blocks
+from osprotocol._runtime.django_connections import open_blocks
+from osprotocol.django.transactions import AfterCommit, _is_committed_by_hand, _is_in_test, _register
 from osprotocol.errors import InvalidOptionError
 
 if TYPE_CHECKING:

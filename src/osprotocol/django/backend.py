@@ -21,12 +21,12 @@ from osprotocol._definition.queues import queue_name
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.django_connections import open_blocks
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.json import decode
 from osprotocol.context import current_step
 from osprotocol.django import task_results, tasks_api
 from osprotocol.django._task_packages import imported, package_of_task, signals_of
-from osprotocol.django.transactions import open_blocks
 from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.task import task as define_task

@@ -10,7 +10,8 @@ from unittest.mock import patch
 
 from django.db import DatabaseError, connections, transaction
 
-from osprotocol.django.transactions import AfterCommit, open_blocks
+from osprotocol._runtime.django_connections import open_blocks
+from osprotocol.django.transactions import AfterCommit
 
 
 class Lender:

@@ -23,6 +23,7 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.parameters import digest_of_input
 from osprotocol._foundation import limits
 from osprotocol._foundation.ids import derived_id, random_uuid
+from osprotocol._runtime.django_connections import open_blocks
 from osprotocol._tracing.error_log import is_interrupt
 from osprotocol.client import Client
 from osprotocol.django.isolation import keep_tests_away
@@ -40,11 +41,6 @@ def activate() -> None:
     all_starts.store = _store
     routes.is_in_sqlite_transaction = _is_in_sqlite_transaction
     keep_tests_away()
-
-
-def open_blocks(connection: Any) -> list[Any]:
-    """Return the open ``atomic()`` blocks of a connection, except those of a test, which never commit."""
-    return [block for block in connection.atomic_blocks if not block._from_testcase]
 
 
 def _is_in_test(connection: Any) -> bool:

@@ -17,8 +17,8 @@ from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.replay.retry_plan import plan_after_interruption, plan_retry
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
-from osprotocol._runtime.stored.events import CANCEL, LATE, PATCH, POSTPONED, STOPPED_TURN
-from osprotocol._runtime.stored.markers import SavesCheckpoints, parse_marker
+from osprotocol._runtime.stored.events import CANCEL, LATE, POSTPONED, STOPPED_TURN
+from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
@@ -86,7 +86,7 @@ class _Cleanup:
             event
             for event in self._since
             if event.type in (LATE, POSTPONED)
-            or (event.type == PATCH and isinstance(parse_marker(event.name or ""), SavesCheckpoints))
+            or announces_checkpoints(event.type, event.name)
             or event.position in self._handlers
             or block_of(event.position or "", self._incomplete)
         )

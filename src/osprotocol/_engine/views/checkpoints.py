@@ -10,8 +10,6 @@ from typing import Any, NamedTuple
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.replay.undone_checkpoints import reason_to_start_over, work_query
-from osprotocol._runtime.stored.events import PATCH
-from osprotocol._runtime.stored.markers import SavesCheckpoints, parse_marker
 from osprotocol._store import restore
 from osprotocol._store.checkpoints import CheckpointRow, checkpoints_of_run
 from osprotocol._store.interface import Reader
@@ -37,11 +35,6 @@ class ShownCheckpoint(NamedTuple):
     value: Any
     stored_at: datetime
     is_of_present_claim: bool
-
-
-def announces_checkpoints(type: str, name: str | None) -> bool:
-    """Return whether an event says that a step has stored a checkpoint. A chapter without one has none."""
-    return type == PATCH and isinstance(parse_marker(name or ""), SavesCheckpoints)
 
 
 def shown_checkpoints(

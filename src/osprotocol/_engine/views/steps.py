@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from osprotocol._engine.views.checkpoints import ShownCheckpoint, announces_checkpoints, shown_checkpoints
+from osprotocol._engine.views.checkpoints import ShownCheckpoint, shown_checkpoints
 from osprotocol._foundation.clock import to_datetime
 from osprotocol._lifecycle.saga_records import ROLLED_BACK
 from osprotocol._lifecycle.snapshot import readable_moment
@@ -15,6 +15,7 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.step_limits import STEP_QUEUED
 from osprotocol._lifecycle.undos import Undo, Undos
 from osprotocol._runtime.stored.events import BEGINNINGS, CANCEL, COMPLETIONS, POSTPONED, SETTING_ASIDE, set_aside_by
+from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.rows import event_in_journal_row

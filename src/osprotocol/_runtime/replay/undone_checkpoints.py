@@ -63,9 +63,11 @@ def _reason_between(reader: Reader, first: RunState, last: RunState, call: _Call
         return _UNKNOWN
     reason = _reason_in(events, call)
     for retry in retries:
+        if reason is not None:
+            return reason
         work = _work_since(reader, retry, 0, call.position)
         own_events = dropwhile(lambda event: event.type != "run.claimed", work)  # the others are copies
-        reason = reason or _reason_in(list(own_events), call)
+        reason = _reason_in(list(own_events), call)
     if reason is None and first.is_final:  # until then, its parent waits for it
         return _reason_in_parents(reader, first, last, call.at)
     return reason

@@ -11,6 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import ClassVar, NamedTuple, TypeAlias
 
+from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.fingerprints import Twin, format_twin, parse_details
 from osprotocol._values.json import decode, encode
 
@@ -265,6 +266,11 @@ _BY_NAME = {marker.name: marker for marker in _WITHOUT_FIELDS}
 def is_marker(name: str) -> bool:
     """Return whether a `patch.taken` event with this name is ours, even if only a later release knows it."""
     return name.startswith(_PREFIX)
+
+
+def announces_checkpoints(type: str, name: str | None) -> bool:
+    """Return whether an event says that a step has stored a checkpoint. A chapter without one has none."""
+    return type == PATCH and isinstance(parse_marker(name or ""), SavesCheckpoints)
 
 
 def is_tool_call(name: str) -> bool:

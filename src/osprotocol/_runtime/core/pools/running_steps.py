@@ -74,6 +74,8 @@ class Described(Protocol):
     branch: Branch
     checkpoints: Checkpoints | None
 
+    @property
+    def idempotency_key(self) -> str: ...
     def entry(self, type: str) -> c.Entry: ...
     def begin_checkpoints(self, loaded: Mapping[str, str]) -> Checkpoints: ...
 
@@ -143,7 +145,7 @@ class RunningStep(CurrentStep):
         self._steps, self.journal, self.run = steps, journal, journal.claim
         self.name, self.position = self.ref = ref
         self.title, self.call, self.slots = described.title, call, slots
-        self._described, self._key = described, described.key
+        self._described = described
         self._find_key: Callable[[], str] | None = None
         self.attempt = attempt
         self.started_at = started_at
@@ -177,7 +179,7 @@ class RunningStep(CurrentStep):
     def idempotency_key(self) -> str:
         if self._find_key is not None:
             return self._find_key()
-        return self._key or f"{self.run.state.root_of_steps}:{self.position}"
+        return self._described.idempotency_key
 
     @property
     def cancelled(self) -> threading.Event:
@@ -417,7 +419,7 @@ class RunningStep(CurrentStep):
     def describe(self) -> RunningCall:
         """Return what lets changed code recognize the call if it is interrupted."""
         digest = self._described.entry(STEPS_RUNNING).digest
-        return RunningCall(self.position, self.name, digest, self._key, self.run.workflow._edition)
+        return RunningCall(self.position, self.name, digest, self._described.key, self.run.workflow._edition)
 
     @property
     def has_timeout(self) -> bool:

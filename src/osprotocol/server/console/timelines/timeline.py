@@ -8,12 +8,12 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from osprotocol._engine.views.checkpoints import announces_checkpoints
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.positions import group_of, groups_around
 from osprotocol._lifecycle.saga_records import ROLLED_BACK, STARTED
 from osprotocol._lifecycle.step_limits import STEP_QUEUED, STEP_WOKEN
 from osprotocol._lifecycle.undos import Undos
+from osprotocol._runtime.stored.markers import announces_checkpoints
 from osprotocol._text.excerpts import items_in
 from osprotocol._text.outlines import STATUS_BY_ACTIVITY, UNFINISHED, Outline
 from osprotocol.engine import EventHead
