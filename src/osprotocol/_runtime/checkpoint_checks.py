@@ -53,7 +53,7 @@ def check_may_use_checkpoint(
     is_passed_on_by_decorator = inner.name == step and has_same_shape and has_same_values
     if not is_passed_on_by_decorator:
         problem = f"it calls {inner.name} as a plain function, and all such calls would share one checkpoint"
-        advice = "let a workflow call it with ctx.step or ctx.run, or remove its decorator if it is only a helper"
+        advice = "let a workflow call it with ctx.step or ctx.run, or remove its decorator if this is its only call"
         raise WorkflowDefinitionError(f"step {step!r}", f"{problem}; {advice}")
 
 
