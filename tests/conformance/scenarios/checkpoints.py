@@ -4,7 +4,7 @@ import asyncio
 from contextlib import suppress
 
 from osprotocol.context import current_step
-from osprotocol.errors import InvalidTransitionError, RunFailedError, StepFailedError
+from osprotocol.errors import RunFailedError, StepFailedError
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
@@ -354,16 +354,21 @@ async def a_cleanup_after_hosted_code_gave_up_discards_the_checkpoint(h):
     assert set(work.starts) == {None}
 
 
-@scenario(5)
+@scenario(5, CLOCK)  # while the clock stands still, the cleanup gets no record of its own
 async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
     """A forced cancel ends a `finally` step before that has a record, and the retry still starts over."""
     work, cleanup = Import(latch := Latch()), Latch()
+
+    async def drop_table():
+        # The latch never opens: a worker elsewhere hears of the cancel after the client, and would finish the step.
+        if not cleanup.reached.is_set():
+            await cleanup.step()
 
     async def flow(ctx):
         try:
             await ctx.step(work.run)
         finally:
-            await ctx.step(cleanup.step)
+            await ctx.step(drop_table)
 
     execution = await h.start(h.define(flow))
     await latch.reached.wait()
@@ -371,10 +376,8 @@ async def a_cleanup_that_is_cut_off_at_once_discards_the_checkpoint(h):
     await cleanup.reached.wait()
     await execution.cancel(graceful=False)
     await execution.wait()
-    cleanup.opened.set()
-    with suppress(InvalidTransitionError):  # on a slow machine the cleanup has its record, which rules out a retry
-        await h.result(await execution.retry())
-    assert set(work.starts) == {None}
+    await h.result(await execution.retry())
+    assert work.starts == [None, None]
 
 
 @scenario(5)
