@@ -83,10 +83,23 @@ def _without(positions: Iterable[str], others: Iterable[str]) -> tuple[str, ...]
 def _unhandled_failures(history: History, causes: Collection[str]) -> dict[str, dict[str, Any]]:
     """Return the details of the failures by position, without those that hosted code has handled."""
     failures = {position: failure for position, record in history.recorded.items() if (failure := record.failure)}
+    # A cleanup that follows has handled neither: the code never sees the failure of what it has withdrawn.
+    escaped = {*causes, *_withdrawn_after(history, failures, causes)}
     for position in _handled_in_hosts(history, failures):
-        if position not in causes:
+        if position not in escaped:
             del failures[position]
     return failures
+
+
+def _withdrawn_after(history: History, failures: Iterable[str], causes: Iterable[str]) -> list[str]:
+    """Return the failures of what code in a `ctx.host` has withdrawn after it got one of the causes."""
+    first_by_host = _first_by_host(history, causes)
+    found = []
+    for position in failures:
+        record, cause = history.recorded[position], first_by_host.get(host_of(position))
+        if cause is not None and record.last.number > cause.number and record.was_withdrawn:
+            found.append(position)
+    return found
 
 
 def _handled_in_hosts(history: History, failures: Iterable[str]) -> list[str]:
@@ -145,12 +158,7 @@ def _dependents(
 
 def hosted_after(history: History, outcomes: Iterable[str]) -> list[str]:
     """Return what code in a `ctx.host` called after one of these outcomes. Positions there have no order."""
-    first_by_host: dict[str, Event] = {}
-    for position in outcomes:
-        host = host_of(position)
-        if host and position in history.recorded:
-            outcome = history.recorded[position].last
-            first_by_host[host] = min(outcome, first_by_host.get(host, outcome), key=lambda event: event.number)
+    first_by_host = _first_by_host(history, outcomes)
     if not first_by_host:
         return []
     return [
@@ -158,6 +166,17 @@ def hosted_after(history: History, outcomes: Iterable[str]) -> list[str]:
         for position, record in history.recorded.items()
         if _began_after(record, first_by_host.get(host_of(position)))
     ]
+
+
+def _first_by_host(history: History, outcomes: Iterable[str]) -> dict[str, Event]:
+    """Return, for each `ctx.host` with some of these outcomes, the event of the first."""
+    first_by_host: dict[str, Event] = {}
+    for position in outcomes:
+        host = host_of(position)
+        if host and position in history.recorded:
+            outcome = history.recorded[position].last
+            first_by_host[host] = min(outcome, first_by_host.get(host, outcome), key=lambda event: event.number)
+    return first_by_host
 
 
 def _began_after(record: Recorded, outcome: Event | None) -> bool:
