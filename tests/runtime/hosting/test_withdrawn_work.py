@@ -94,6 +94,14 @@ async def test_the_retry_executes_what_the_failure_has_withdrawn(client, shape, 
 
 @either_retry
 @connected
+async def test_the_retry_executes_it_if_the_cleanup_has_failed_too(client, is_manual):
+    outage.add("close")
+    run = await retried(client, with_cleanup(load), is_manual)
+    assert (run.status, done.count("load"), done.count("upload")) == ("completed", 1, 1)
+
+
+@either_retry
+@connected
 async def test_the_retry_asks_about_a_withdrawn_step_that_must_not_run_twice(client, is_manual):
     run = await retried(client, with_cleanup(lambda ctx: ctx.step(wire)), is_manual)
     assert ((await question(client, run)).payload["reason"], "wire" in done) == ("interrupted", False)

@@ -83,10 +83,10 @@ def _without(positions: Iterable[str], others: Iterable[str]) -> tuple[str, ...]
 def _unhandled_failures(history: History, causes: Collection[str]) -> dict[str, dict[str, Any]]:
     """Return the details of the failures by position, without those that hosted code has handled."""
     failures = {position: failure for position, record in history.recorded.items() if (failure := record.failure)}
-    # A cleanup that follows has handled neither: the code never sees the failure of what it has withdrawn.
-    escaped = {*causes, *_withdrawn_after(history, failures, causes)}
+    # Without the cause, the code may not withdraw the same work again, and would wait for it for ever.
+    never_handled = {*causes, *_withdrawn_after(history, failures, causes)}
     for position in _handled_in_hosts(history, failures):
-        if position not in escaped:
+        if position not in never_handled:
             del failures[position]
     return failures
 
