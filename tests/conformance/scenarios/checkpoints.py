@@ -333,25 +333,24 @@ async def a_cleanup_after_hosted_code_gave_up_discards_the_checkpoint(h):
     """A step that hosted code has cancelled starts over after the next step of that code."""
     work = Import(latch := Latch())
 
-    async def flow(ctx):
-        async def refuse():
-            await ctx.step(latch.reached.wait)
+    async def refuse_once():
+        if not h.ledger:
+            await latch.reached.wait()
             raise LookupError
 
+    async def flow(ctx):
         async def hosted():
             try:
                 async with asyncio.TaskGroup() as group:
                     group.create_task(ctx.step(work.run))
-                    group.create_task(refuse())
+                    group.create_task(ctx.step(refuse_once))
             finally:
                 await ctx.step(h.note, "drop table")
 
         await ctx.host(hosted())
 
-    execution = await h.start(h.define(flow))
-    await h.error(execution, RunFailedError)
-    await (await execution.retry()).wait()
-    assert set(work.starts) == {None}
+    await retry_failed(h, await h.start(h.define(flow)))
+    assert work.starts == [None, None]
 
 
 @scenario(5, CLOCK)  # while the clock stands still, the cleanup gets no record of its own
