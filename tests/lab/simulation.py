@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import gc
 from collections import Counter
+from collections.abc import Callable
 
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.lab.sim.crossings.features import FEATURES, features_of
@@ -71,6 +72,18 @@ def play(story: Story | Crossing, tally: Tally) -> None:
         tally.marks.update(world.reached)
         story.end()
         gc.enable()
+
+
+def play_worlds(world_of: Callable[[int], Crossing], count: int) -> Tally:
+    """Play the first worlds of a kind, and return what they reached. A violation names its world."""
+    tally = Tally()
+    for number in range(count):
+        try:
+            play(world_of(number), tally)
+        except Violation as violation:
+            violation.add_note(f"in world {number}")
+            raise
+    return tally
 
 
 def _cover_pairs(tally: Tally) -> None:

@@ -4,11 +4,10 @@ import random
 
 import pytest
 
-from tests.lab.harness import Tally, Violation
 from tests.lab.sim.crossings.features import CHECKPOINTS, features_of, with_needs
 from tests.lab.sim.crossings.rollbacks import Rollbacks
 from tests.lab.sim.crossings.story import Crossing
-from tests.lab.simulation import play
+from tests.lab.simulation import play_worlds
 
 _ALL = with_needs([*CHECKPOINTS], random.Random(0))
 _EVENTS = (("event.deploy",), ("event.restore",), (), ("client.evict",))
@@ -36,21 +35,11 @@ def _rollbacks(number: int) -> Crossing:
     return Rollbacks(number, checkpoint_share=1)
 
 
-def _play(world_of, count: int) -> Tally:
-    tally = Tally()
-    for number in range(count):
-        try:
-            play(world_of(number), tally)
-        except Violation as violation:
-            pytest.fail(f"in world {number}: {violation}")
-    return tally
-
-
 def test_the_rules_hold_for_long_imports() -> None:
-    tally = _play(_long_imports, 60)
+    tally = play_worlds(_long_imports, 60)
     assert [mark for mark in _MARKS if not tally.marks[mark]] == []
 
 
 @pytest.mark.parametrize("world_of", [_crossing, _rollbacks], ids=["crossings", "sagas"])
 def test_the_rules_hold_when_checkpoints_meet_other_features(world_of) -> None:
-    assert _play(world_of, 12).marks["an import continued after an error"]
+    assert play_worlds(world_of, 12).marks["an import continued after an error"]

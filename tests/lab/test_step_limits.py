@@ -4,11 +4,10 @@ import random
 
 import pytest
 
-from tests.lab.harness import Tally, Violation
 from tests.lab.sim.crossings.features import STEP_LIMITS, features_of, with_needs
 from tests.lab.sim.crossings.rollbacks import Rollbacks
 from tests.lab.sim.crossings.story import Crossing
-from tests.lab.simulation import play
+from tests.lab.simulation import play_worlds
 
 _WORLDS = 20
 _MARKS = (
@@ -28,10 +27,5 @@ def _rollbacks(number: int) -> Crossing:
 
 @pytest.mark.parametrize("world_of", [_crossing, _rollbacks], ids=["crossings", "sagas"])
 def test_the_rules_hold_under_step_limits(world_of) -> None:
-    tally = Tally()
-    for number in range(_WORLDS):
-        try:
-            play(world_of(number), tally)
-        except Violation as violation:
-            pytest.fail(f"in world {number}: {violation}")
+    tally = play_worlds(world_of, _WORLDS)
     assert [mark for mark in _MARKS if not tally.marks[mark]] == []

@@ -148,15 +148,8 @@ class LongImports:
             if node.number == run.worker and node.is_member and node not in ledger.stopping
         ]
         match how:
-            case "cancel":
-                await execution.cancel("enough", by="olaf")
-            case "force":
-                ledger.forced.add(run.id)
-                await execution.cancel("enough", by="olaf", graceful=False)
-            case "pause":
-                await execution.pause("wait", by="olaf")
-                await office.nap(10, 300)
-                await execution.resume(by="olaf")
+            case "cancel" | "force" | "pause":
+                await office.interrupt(execution, how, longest_pause_ms=300)
             case "fork":
                 with suppress(InvalidOptionError):
                     await execution.fork(by="olaf")

@@ -172,6 +172,18 @@ class Office:
 
     # ------------------------------------------------------------------ mending
 
+    async def interrupt(self, execution: Execution[Any], how: str, *, longest_pause_ms: float) -> None:
+        """Cancel a run, force it to end, or pause it for a while."""
+        if how == "cancel":
+            await execution.cancel("enough", by="olaf")
+        elif how == "force":
+            self.ledger.forced.add(execution.id)
+            await execution.cancel("enough", by="olaf", graceful=False)
+        else:
+            await execution.pause("wait", by="olaf")
+            await self.nap(10, longest_pause_ms)
+            await execution.resume(by="olaf")
+
     async def set_paused(self, kind: str, name: str, *, paused: bool) -> None:
         """Pause or resume a queue or workflow."""
         known = self.ledger.books.paused

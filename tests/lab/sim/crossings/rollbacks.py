@@ -87,15 +87,8 @@ class Rollbacks(Crossing):
         execution = await office.handle(run)
         workers = [node for node in self._living() if node.number == run.worker]
         match how:
-            case "cancel":
-                await execution.cancel("enough", by="olaf")
-            case "force":
-                self.ledger.forced.add(run.id)
-                await execution.cancel("enough", by="olaf", graceful=False)
-            case "pause":
-                await execution.pause("wait", by="olaf")
-                await office.nap(10, 500)
-                await execution.resume(by="olaf")
+            case "cancel" | "force" | "pause":
+                await office.interrupt(execution, how, longest_pause_ms=500)
             case "gate":
                 office.spawn(execution.wait_for_approval(f"gate {self.world.new_number()}", on_reject="cancel"))
                 gate = await office.find(lambda: (asked for asked in run.open_requests if asked.is_gate))
