@@ -615,6 +615,9 @@ def current_step() -> CurrentStep:
     """
     found = running.get()
     if not isinstance(found, CurrentStep):
-        advice = "call it in a task, or in a function that ctx.step(...) runs"
+        advice = (
+            "call it in a task, or in a function that ctx.step(...) runs; "
+            "if a step starts threads, call it in the step itself, and pass the result to them"
+        )
         raise NoClientError("current_step() was called outside a step")._advising(advice)
     return found

@@ -4,6 +4,7 @@ import asyncio
 import enum
 import functools
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -473,6 +474,30 @@ async def test_a_step_that_saves_the_same_checkpoint_before_each_crash_is_held()
 
 
 # ---------------------------------------------------------------------------- threads
+
+
+async def test_a_thread_of_a_pool_is_told_how_to_get_its_step():
+    async with EmbeddedHarness() as h:
+
+        def work():
+            with ThreadPoolExecutor(1) as pool:
+                return str(pool.submit(current_step).exception())
+
+        assert "pass the result to them" in await h.result(await h.client.start(h.task(work)))
+
+
+async def test_a_thread_of_a_pool_can_save_with_the_step_that_it_was_passed():
+    async with EmbeddedHarness() as h:
+
+        def work():
+            current = current_step()
+            if current.attempt > 1:
+                return current.checkpoint
+            with ThreadPoolExecutor(1) as pool:
+                pool.submit(current.save_checkpoint, 7).result()
+            raise ConnectionError
+
+        assert await h.result(await h.client.start(h.task(work, retry=AT_ONCE))) == 7
 
 
 async def test_a_thread_that_outlives_its_try_stops_at_its_next_save():
