@@ -47,6 +47,7 @@ ALLOWED_SCANS = {
     "living_workers": "a table of processes, cleaned at each join",
     "celery_of_workers": "likewise",
     "all_workers": "a table of processes, with a limit",
+    "worker_details": "likewise",
     "forget_workers": "a table of processes, at each join",
     "leftover_parts": "the index of recent parts, once a minute and when workers come or go",
     "newest_audit": "from the end, with a limit",

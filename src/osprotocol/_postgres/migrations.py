@@ -17,7 +17,7 @@ from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
-SCHEMA_VERSION = 23
+SCHEMA_VERSION = 24
 MIGRATIONS = {
     1: read_sql("_postgres", "version_1.sql") + read_sql("_postgres", "views.sql"),
     2: read_sql("_postgres", "version_2.sql"),
@@ -42,9 +42,10 @@ MIGRATIONS = {
     21: read_sql("_postgres", "version_21.sql"),
     22: read_sql("_postgres", "version_22.sql"),
     23: read_sql("_postgres", "version_23.sql"),
+    24: read_sql("_postgres", "version_24.sql"),
 }
 """SQL that takes a schema from the version before to the version that is the key."""
-OLDEST = {1: 1, **dict.fromkeys(range(2, 24), 2)}
+OLDEST = {1: 1, **dict.fromkeys(range(2, 25), 2)}
 """The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
 
 Code of version 1 would replay all chapters of a run as one."""

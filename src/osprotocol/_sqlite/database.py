@@ -27,7 +27,7 @@ from osprotocol.errors import (
     UntrustedDatabaseError,
 )
 
-SCHEMA_VERSION = 24
+SCHEMA_VERSION = 25
 SCHEMA = read_sql("_sqlite", "runs.sql") + read_sql("_sqlite", "books.sql")
 """The tables of a new file."""
 MIGRATIONS = {number: read_sql("_sqlite", f"version_{number}.sql") for number in range(2, SCHEMA_VERSION + 1)}

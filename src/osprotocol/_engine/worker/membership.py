@@ -33,6 +33,7 @@ from osprotocol._store.interface import Store
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.worker_capacity import Usage, WorkerCapacity
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.error_log import is_outage
 from osprotocol._values.json import encode
@@ -63,6 +64,7 @@ class Membership:
         self._handle: asyncio.TimerHandle | None = None
         self._seen_at = 0
         self._abandoned = 0
+        self._has_reported_use = False
         self._definitions: dict[str, Definition] = {}
         self._current_definitions = WorkflowCache(lambda _: own_definitions(worker))
         self._peer_facts: list[Any] = []
@@ -89,6 +91,7 @@ class Membership:
         names, accepts = columns_for(self._definitions, self._worker.claimer.selected, pauses=self._obeyed)
         now = self._seen_at = self._clock.now()
         abandoned = self._abandoned = len(self._worker.threads.abandoned)
+        capacity = self._report_capacity()
 
         def register(transaction: Transaction) -> int:
             self._leftover_parts.begin(transaction)
@@ -99,7 +102,7 @@ class Membership:
                 transaction.execute("set_worker_queues", key, encode(sorted(self._worker.queues)))
             if self._celery is not None:
                 transaction.execute("set_worker_celery", key, self._celery)
-            transaction.execute("touch_worker", key, now, abandoned)
+            transaction.execute("touch_worker", key, now, abandoned, capacity)
             self._unregister()
             self._store.liveness.register(key)  # before others can see the row and check its liveness
             self._registered = key
@@ -181,10 +184,23 @@ class Membership:
         if self._is_celery_silent():
             return
         now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
-        pause_us = _HEARTBEAT_US if self._worker.attempts else limits.IDLE_HEARTBEAT_MS * US_PER_MS
+        is_busy = self._worker.attempts or self._has_reported_use  # one more heartbeat says that it has become idle
+        pause_us = _HEARTBEAT_US if is_busy else limits.IDLE_HEARTBEAT_MS * US_PER_MS
         if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
             self._seen_at, self._abandoned = now, abandoned
-            self._write("touch_worker", now, abandoned)
+            self._write("touch_worker", now, abandoned, self._report_capacity())
+
+    def _report_capacity(self) -> str:
+        """Return the column ``capacity`` for a heartbeat, and remember whether it shows anything in use."""
+        worker = self._worker
+        threads, processes = worker.threads.slots, worker.processes.slots
+        capacity = WorkerCapacity(
+            slots=Usage(worker.concurrency - worker.claimer.free_slots, worker.concurrency),
+            threads=Usage(threads.size - threads.free, threads.size),
+            processes=Usage(processes.size - processes.free, processes.size),
+        )
+        self._has_reported_use = capacity.is_in_use
+        return capacity.format()
 
     def _publish_workflows(self) -> None:
         """Publish the workflows that were defined since the last check: runs may be waiting for exactly those."""

@@ -171,7 +171,7 @@ def _blocked(survey: Survey) -> Iterator[Incident]:
             problem, remedy = split_worker_problem(one.problem)
             yield Incident(
                 "worker", one.id, 1, one.blocked_since, "critical", f"Worker {one.name} is blocked", remedy.lower(),
-                "settings#workers", f"{one.id} {problem}", (*one.workflows, *one.child_workflows), fails_doctor=True,
+                "workers", f"{one.id} {problem}", (*one.workflows, *one.child_workflows), fails_doctor=True,
             )  # fmt: skip
     for limit, cycles in _grouped(survey.deadlocks, lambda cycle: min(one.limit for one in cycle)).items():
         detail = explain_cycle(cycles[0])

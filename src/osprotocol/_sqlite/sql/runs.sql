@@ -33,7 +33,7 @@
 -- hooks         Which event of a run the functions in its workflow's options were last called for: the process that raises
 --               the number calls them, so no two do.
 -- workers       One row a process that works, or worked, here. It is alive while it holds its lock. `ended_at` is when
---               it left, or when its runs were taken from it.
+--               it left, or when its runs were taken from it. For `capacity`, see _store/worker_capacity.py.
 -- deleted_starts
 --               When deleted runs and the tries of steps began, for as long as that counts against the rate of their limit.
 -- step_limits   One row for each limit and key of steps that is paused or that tries wait for. It has the numbers that the
@@ -361,7 +361,8 @@ CREATE TABLE workers (
   format INTEGER NOT NULL DEFAULT 1,
   queues TEXT,
   ended_at INTEGER,
-  celery TEXT
+  celery TEXT,
+  capacity TEXT
 ) STRICT;
 
 CREATE TABLE deleted_starts (

@@ -126,7 +126,7 @@ INSERT INTO workers (id, name, status, started_at, seen_at, workflows, format) V
 ON CONFLICT (id) DO UPDATE SET status = 'alive' RETURNING key;
 
 -- name: touch_worker
-UPDATE workers SET seen_at = ?2, abandoned_threads = ?3 WHERE key = ?1 AND status = 'alive';
+UPDATE workers SET seen_at = ?2, abandoned_threads = ?3, capacity = ?4 WHERE key = ?1 AND status = 'alive';
 
 -- name: describe_worker
 UPDATE workers SET workflows = ?2, accepts = ?3 WHERE key = ?1 AND status = 'alive';
@@ -159,6 +159,13 @@ UNION SELECT worker FROM step_slots WHERE worker NOT IN (SELECT key FROM workers
 SELECT w.key, w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,
        w.queues, (SELECT count(*) FROM runs WHERE owner = w.key), (SELECT min(updated_at) FROM runs WHERE owner = w.key)
 FROM workers w WHERE w.status = 'alive' OR w.key IN (SELECT key FROM workers ORDER BY key DESC LIMIT ?) ORDER BY w.key DESC;
+
+-- name: worker_details
+SELECT id, workflows, accepts, capacity, stopped_at, ended_at FROM workers w
+WHERE w.status = 'alive' OR w.key IN (SELECT key FROM workers ORDER BY key DESC LIMIT ?);
+
+-- name: runs_of_worker
+SELECT key, id, workflow, executing FROM runs WHERE owner = (SELECT key FROM workers WHERE id = ?);
 
 -- name: worker_status
 SELECT status FROM workers WHERE key = ?;

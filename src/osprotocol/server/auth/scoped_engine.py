@@ -26,6 +26,7 @@ from osprotocol._engine.views.snapshots import StoredUpdate, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._engine.views.step_pages import step_page
 from osprotocol._engine.views.stream import StreamReader, as_items, item_of
+from osprotocol._engine.views.worker_details import WorkerDetails, held_run_ids, read_worker_details
 from osprotocol._foundation.ids import check_id, check_run_reference, typed_id
 from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
@@ -405,6 +406,20 @@ class ScopedEngine:
             for one in limited
             if one.workflows or one.child_workflows
         ]
+
+    async def workers_with_details(self) -> list[tuple[WorkerInfo, WorkerDetails]]:
+        """Return `workers`, each with its details. A limited principal gets only those of its workflows."""
+        workers = await self.workers()
+        details_by_worker = await self._engine.readers.read(read_worker_details)
+        if self._who.workflows is not None:
+            details_by_worker = {key: details.limited_to(self._who.sees) for key, details in details_by_worker.items()}
+        # A worker that joins between the two reads may delete the row of one that has stopped.
+        return [(info, details_by_worker[info.id]) for info in workers if info.id in details_by_worker]
+
+    async def runs_of_worker(self, worker_id: str, limit: int) -> tuple[list[RunSnapshot], int]:
+        """Return up to `limit` of the visible runs that a worker holds, and how many there are."""
+        run_ids = await self._engine.readers.read(lambda reader: held_run_ids(reader, worker_id, self._who.sees))
+        return list((await self.snapshots(run_ids[:limit])).values()), len(run_ids)
 
     async def schedules(self) -> list[ScheduleInfo]:
         """Return the schedules of the visible workflows, redacted."""

@@ -24,6 +24,7 @@ from osprotocol.server.console.pages import (
     sso,
     today,
     webhooks,
+    workers,
     workflows,
 )
 from osprotocol.server.console.rendering import error_page
@@ -34,8 +35,7 @@ __all__ = ["error_page", "routes"]
 def routes() -> list[BaseRoute]:
     """Every page, and the files that they load."""
     pages = (
-        today, inbox, request, run, runs, many, workflows, schedules, find, audit, settings, reach, devices, webhooks,
-        pauses,
-        reassign, slack, sign_in, sso, static_files,
+        today, inbox, request, run, runs, many, workflows, schedules, workers, find, audit, settings, reach, devices,
+        webhooks, pauses, reassign, slack, sign_in, sso, static_files,
     )  # fmt: skip
     return [route for page in pages for route in page.router.routes]

@@ -13,6 +13,8 @@ _LINK_BY_SECTION = {
     "requests": ("/inbox", "Inbox"),
     "runs": ("/runs", "All runs"),
     "workflows": ("/workflows", "Workflows"),
+    "schedules": ("/schedules", "Schedules"),
+    "workers": ("/workers", "Workers"),
     "audit": ("/audit", "Audit"),
     "settings": ("/settings", "Settings"),
 }

@@ -56,12 +56,14 @@ NAVIGATION = (
     ("/inbox", "Inbox", "i"),
     ("/runs", "Runs", "r"),
     ("/workflows", "Workflows", "w"),
+    ("/schedules", "Schedules", "s"),
+    ("/workers", "Workers", "o"),
 )
-"""Address, word, and the key that follows g. Everything else is in the menu of the person, or beside one of these."""
-_SECTIONS = {"": "/today", "requests": "/inbox", "schedules": "/workflows"}
+"""Address, word, and the key that follows g. Each needs `Permission.READ`. Other pages are in the user menu."""
+_SECTIONS = {"": "/today", "requests": "/inbox"}
 NOTICES = {
     "paused": "Paused. Running steps finish, and nothing new starts.",
-    "paused-unconfirmed": "Paused, but its workers are missing, too old or slow to confirm. Check them on Today.",
+    "paused-unconfirmed": "Paused, but its workers are missing, too old or slow to confirm. Check them under Workers.",
     "resumed": "Resumed.",
     "cancelled": "Cancelled.",
     "cancelling": "Cancelling. Its cleanup is running.",
@@ -131,6 +133,7 @@ environment.filters.update(
     utc=utc,
     ago=format.ago,
     duration=format.duration,
+    rough=format.rough,
     listed=format.listed,
     share=format.share,
     quoted=system.quote,

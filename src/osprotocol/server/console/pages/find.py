@@ -1,4 +1,4 @@
-"""Find anything: runs, workflows, people, pages and what can be done, by one field."""
+"""Find anything: runs, workflows, schedules, people, pages and what can be done, by one field."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ _WAYS = (
     (Permission.READ, Way("/runs?status=failed", "Failed runs", "errors")),
     (Permission.READ, Way("/workflows", "Workflows", "start a run")),
     (Permission.READ, Way("/schedules", "Schedules", "runs at set times")),
-    (Permission.READ, Way("/settings#workers", "Workers", "what executes runs")),
+    (Permission.READ, Way("/workers", "Workers", "what executes runs")),
     (Permission.AUDIT, Way("/audit", "Audit", "who changed what")),
     (Permission.AUDIT, Way("/audit?verify=1", "Verify the audit log")),
     (Permission.PEOPLE, Way("/settings#people", "People", "users, roles and groups")),
@@ -105,8 +105,10 @@ async def _ways(here: ScopedState, text: str) -> dict[str, list[Way]]:
     if who.may(Permission.START):
         ways += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
     users = await here.services.users.all() if who.may(Permission.PEOPLE) else []
+    schedules = await here.engine.schedules()
     found = {
         "Workflows": [Way(f"/workflows/{path}", name) for path, name in workflows],
+        "Schedules": [Way(f"/schedules/{quote(one.name, safe='')}", one.name) for one in schedules],
         "People": [Way(f"/settings#person-{quote(one.name)}", one.name, ", ".join(one.roles)) for one in users],
         "Pages and actions": ways,
     }

@@ -27,7 +27,6 @@ Keeper = Annotated[Principal, allow(Permission.PEOPLE)]
 ABSENCES = {"1": "1 day", "3": "3 days", "7": "1 week", "14": "2 weeks", "21": "3 weeks", "28": "4 weeks"}
 """By days from now: a browser without script does not say in which time zone it is."""
 LIFETIMES = {"7": "7 days", "30": "30 days", "90": "90 days", "365": "1 year", "": "never"}
-_WORKERS = 20
 _YEAR_S = 365 * 86_400
 
 
@@ -69,7 +68,6 @@ async def _page(
         me=me,
         away=me.away if me is not None and me.away is not None and me.away.until > now(request) else None,
         absences=ABSENCES,
-        workers=(await here.client.workers())[:_WORKERS],
         address=here.address,
         **await device_values(here),
         **await reach_values(request, here),
