@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta, tzinfo
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._definition.options import warn_of_rule
 from osprotocol._foundation.ids import check_name
 from osprotocol._lifecycle.ticks import rule_text
 from osprotocol.engine import NewSchedule
 from osprotocol.errors import InvalidOptionError
+from osprotocol.execution import Execution
 
 if TYPE_CHECKING:
     from osprotocol._run import Run
@@ -50,6 +51,24 @@ class Schedule:
 
     async def _change(self, action: ScheduleAction, by: str | None) -> None:
         self.info = await self._engine.change_schedule(self.name, action, by)
+
+    async def trigger(self, *, by: str | None = None) -> Execution[Any]:
+        """Start one run as if the schedule were due now, even if it is paused, and return the handle to that run.
+
+        The run has the schedule's input and options, and `ctx.scheduled_at` is the current time. If the rule is due in
+        that very millisecond, or another run has it, the run gets the next free one. No later tick moves.
+
+        Args:
+            by: who starts the run. Default: `Client.person`.
+
+        Raises:
+            InvalidTransitionError: the schedule has ``overlap="skip"``, and its run `run_id` has not ended.
+            ScheduleNotFoundError: the schedule was deleted.
+            UnknownWorkflowError: this process, or else the server, has not imported the workflow.
+
+        Survives a crash: the run, once this returns.
+        """
+        return await Execution._load(self._engine, await self._engine.trigger(self.name, by))
 
     async def backfill(self, start: datetime, end: datetime, *, by: str | None = None) -> list[str]:
         """Start all runs that were due from `start` to `end`, and return their ids.

@@ -143,12 +143,7 @@ class Client:
             RunNotFoundError: no run has that id.
             AmbiguousRunIdError: several runs match.
         """
-        execution: Execution[Any] = Execution(self._engine, workflow)
-        update = await self._engine.get(typed_id(run_id), execution._on_update)
-        if workflow is None:
-            execution._workflow = known_workflows().get(update.read().workflow)
-        execution._begin(update)
-        return execution
+        return await Execution._load(self._engine, typed_id(run_id), workflow)
 
     def runs(
         self,

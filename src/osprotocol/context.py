@@ -108,7 +108,7 @@ class Context(ABC):
         """The time at which the schedule was due, in UTC; None for runs that no schedule started, and for child runs.
 
         It does not depend on how late the run starts, and stays the same in a backfill, a retry, a fork and every
-        chapter.
+        chapter. In a run from `Schedule.trigger`, it is the time of the trigger.
         """
         return None
 

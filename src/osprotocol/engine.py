@@ -383,6 +383,9 @@ class Engine(Protocol):
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         """Start the runs of a schedule's ticks between two moments; gives their ids, also of those that there were."""
 
+    async def trigger(self, name: str, by: str | None) -> str:
+        """Start one run of a schedule as if it were due now, and return the run's id."""
+
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         """Where a run stands; with a listener, watched from exactly there on."""
 

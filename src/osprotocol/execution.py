@@ -52,7 +52,7 @@ from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.request import Approval, Request
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
-from osprotocol.workflow import OwnCode, Workflow, running
+from osprotocol.workflow import OwnCode, Workflow, known_workflows, running
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
@@ -92,6 +92,16 @@ class Execution(Generic[R_co]):
         self._is_gone = False
         self._is_committed = True
         self._interested: tuple[asyncio.Queue[Update], ...] = ()
+
+    @staticmethod
+    async def _load(engine: Engine, run_id: str, workflow: Workflow[..., Any] | None = None) -> Execution[Any]:
+        """Return the handle to a stored run. Its `workflow` defaults to the one of that name in this process."""
+        execution: Execution[Any] = Execution(engine, workflow)
+        update = await engine.get(run_id, execution._on_update)
+        if workflow is None:
+            execution._workflow = known_workflows().get(update.read().workflow)
+        execution._begin(update)
+        return execution
 
     def _begin(self, update: Update) -> None:
         # While the run was read, the handle may have been told of something newer, or of something older.

@@ -424,7 +424,7 @@ async def paused_queue(burst):
     await burst.finish(runs, "completed")
 
 
-@scenario("client.schedule", *(f"schedule.{one}" for one in ("pause", "resume", "backfill", "delete")))
+@scenario("client.schedule", *(f"schedule.{one}" for one in ("pause", "resume", "backfill", "trigger", "delete")))
 async def schedules(burst):
     flow, minute = define(echo, task), timedelta(minutes=1)
     client = await burst.open()
@@ -432,6 +432,7 @@ async def schedules(burst):
         await burst.each(lambda number: client.schedule(f"s{number}", minute, flow.create_run())),
         burst.clock.moment,
     )
+    await burst.each(lambda one: one.trigger(), made)
     for action in (lambda one: one.pause(), lambda one: one.resume(), lambda one: one.backfill(now - 2 * minute, now)):
         await burst.each(action, made)
     await burst.pass_time(60)

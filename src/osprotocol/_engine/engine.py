@@ -453,31 +453,31 @@ class EmbeddedEngine:
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
         creations.report(self.writer, "schedule", schedule.name)
-        return await self._schedule(schedules.put, schedules.new_schedule(schedule, self.clock.now()), by)
+        return await self._schedule(partial(schedules.put, new=schedules.new_schedule(schedule, self.clock.now())), by)
 
     async def change_schedule(self, name: str, action: ScheduleAction, by: str | None) -> ScheduleInfo:
-        return await self._schedule(partial(schedules.change, action=action), name, by)
+        return await self._schedule(partial(schedules.change, name=name, action=action), by)
 
-    async def _schedule(self, act: Callable[..., Schedule], about: Schedule | str, by: str | None) -> ScheduleInfo:
-        self._check_open()
-        who, by = acting.get(), by or self.person
-        check_person(by)
-        done = await self.writer.execute(
-            lambda transaction: act(transaction, about, by=by, who=who), force_sync=True, is_pure=True
-        )
+    async def _schedule(self, act: Callable[..., Schedule], by: str | None) -> ScheduleInfo:
+        done = await self._write_schedule(act, by)
         if self._membership is not None:
             self.timers.note(done.next_at)
         return await self.readers.read_small(partial(schedule_views.info_of, schedule=done, now=self.clock.now()), ())
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
+        return await self._write_schedule(
+            partial(schedules.backfill, starts=self.worker.starts, name=name, start=start, end=end), by
+        )
+
+    async def trigger(self, name: str, by: str | None) -> str:
+        return await self._write_schedule(partial(schedules.trigger, starts=self.worker.starts, name=name), by)
+
+    async def _write_schedule(self, act: Callable[..., T], by: str | None) -> T:
+        """Commit a person's action on a schedule."""
         self._check_open()
         who, by = acting.get(), by or self.person
         check_person(by)
-        return await self.writer.execute(
-            lambda transaction: schedules.backfill(transaction, self.worker.starts, name, start, end, by, who),
-            is_pure=True,
-            force_sync=True,
-        )
+        return await self.writer.execute(partial(act, by=by, who=who), force_sync=True, is_pure=True)
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
         await self.reporter.check(is_oldest=is_oldest)

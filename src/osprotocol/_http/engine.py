@@ -363,6 +363,12 @@ class HttpEngine:
         return [str(one) for one in answer["runIds"]]
 
     @_asking
+    async def trigger(self, name: str, by: str | None) -> str:
+        token = await self._token_for(by or self.person)
+        detail = await self.calls.post(bodies.schedule_path(name, "trigger"), b"{}", token=token)
+        return str(detail["id"])
+
+    @_asking
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         path, mark = bodies.run_path(run_id), self.watches.mark()
         detail, lines = await asyncio.gather(

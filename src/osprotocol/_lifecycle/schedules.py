@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import lru_cache
+from itertools import count
 from typing import NamedTuple
 
 from osprotocol._compat import NEWER_OPTIONS
@@ -111,6 +113,40 @@ class Schedule(NamedTuple):
         """As it is when everything until now is dealt with."""
         next_at = None if self.paused_at is not None else self.timing.next(now)
         return self._replace(settled_at=now, next_at=next_at)
+
+
+class UnfinishedRun(NamedTuple):
+    """A run that has not ended, and whose labels name a schedule."""
+
+    key: int
+    id: str
+    seed: str
+    labels: str
+
+
+def overlapped_runs(schedule: Schedule, unfinished: Iterable[UnfinishedRun]) -> Iterator[UnfinishedRun]:
+    """Yield the runs to which the overlap rule applies when a new run is due.
+
+    With ``skip``, each run of the schedule prevents the new one, including retries and forks. With ``cancel``, the new
+    one cancels the last run, with its retries and forks.
+    """
+    if schedule.overlap == "allow":
+        return
+    for run in unfinished:
+        tick = tick_of(run.seed, run.labels)
+        is_own = tick is not None and tick.schedule == schedule.name
+        if is_own and (schedule.overlap == "skip" or run.seed == schedule.run):
+            yield run
+
+
+def ticks_for_trigger(schedule: Schedule, now: int) -> Iterator[Tick]:
+    """Yield the ticks that a run can have which a person starts now: each millisecond from now on.
+
+    A tick has at most one run, so the times at which the rule is due are left to the rule.
+    """
+    for at in count(now - now % US_PER_MS, US_PER_MS):  # labels and HTTP have milliseconds
+        if schedule.timing.next(at - 1) != at:
+            yield Tick(schedule.name, at)
 
 
 def replace(known: Schedule | None, new: Schedule, now: int) -> Schedule:

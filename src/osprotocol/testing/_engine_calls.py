@@ -8,7 +8,7 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any
 
-WRITES = ("start_many", "take_over", "execute", "send", "call", "backfill", "set_paused")
+WRITES = ("start_many", "take_over", "execute", "send", "call", "backfill", "trigger", "set_paused")
 """The methods of an engine that change runs, besides ``start``."""
 READS = ("get", "list_runs", "requests", "find_request", "state", "steps", "logs", "read_events", "statistics")
 

@@ -68,6 +68,31 @@ def test_past_runs_are_started_once(osp: Osp) -> None:
     assert ids[0] in osp("schedule", "show", "morning").out
 
 
+def test_a_trigger_prints_the_run_and_is_audited(osp: Osp) -> None:
+    add(osp)
+    said = osp("schedule", "trigger", "morning", "flow.py", "--by", "ann")
+    assert osp("list", "--label", "schedule=morning", "--json").json["id"] == said.out.strip()
+    assert "no running worker" in said.err
+    record = osp("audit", "list", "--json").lines[-1]
+    assert (record["action"], record["by"], record["runId"]) == ("schedule.trigger", "ann", said.out.strip())
+
+
+def test_a_trigger_that_would_overlap_names_the_unfinished_run(osp: Osp) -> None:
+    add(osp)
+    first = osp("schedule", "trigger", "morning", "flow.py", "--json").json["id"]
+    said = osp("schedule", "trigger", "morning", "flow.py")
+    assert (said.code, said.out) == (5, "")
+    assert f"run {first}: cannot trigger schedule morning" in said.err
+
+
+def test_a_trigger_needs_the_code_of_its_workflow(osp: Osp) -> None:
+    add(osp)
+    known_workflows().clear()  # as in a process of its own
+    said = osp("schedule", "trigger", "morning")
+    assert said.code == 2
+    assert "osp schedule trigger morning FILE.py:echo" in said.err
+
+
 def test_past_runs_need_the_code_of_their_workflow(osp: Osp) -> None:
     """Whose options they have; the error says how it is named."""
     add(osp)
@@ -91,6 +116,7 @@ def test_past_runs_need_the_code_of_their_workflow(osp: Osp) -> None:
         (("show", "none"), 4, "'none' does not exist"),
         (("pause", "none"), 4, "'none' does not exist"),
         (("delete", "none"), 4, "'none' does not exist"),
+        (("trigger", "none"), 4, "'none' does not exist"),
         (("backfill", "morning", "--from", "3d", "--to", "soon"), 2, "--to"),
     ],
 )

@@ -122,6 +122,16 @@ async def whoever_sets_a_schedule_starts_its_runs(h: Harness) -> None:
 
 
 @scenario(8)
+async def whoever_triggers_a_schedule_starts_that_run(h: Harness) -> None:
+    """With four_eyes, neither that person nor the one who set the schedule can approve."""
+    schedule = await h.client.schedule("yearly", "@yearly", h.client.create_run(_asks(h, four_eyes=True)), by="ann")
+    await schedule.trigger(by="bo")
+    await h.settle()
+    (asked,) = [one async for one in h.client.requests()]
+    assert set(asked.started_by) == {"ann", "bo"}
+
+
+@scenario(8)
 async def a_request_that_only_its_starter_could_approve_is_an_error(h: Harness) -> None:
     """With four_eyes, a request whose approvers all started the run is an error when asked."""
     execution = await h.start(_asks(h, approvers=[h.client.person], four_eyes=True))

@@ -5,7 +5,13 @@ from itertools import pairwise
 
 from osprotocol.client import Client
 from osprotocol.context import Context
-from osprotocol.errors import InvalidOptionError, ScheduleNotFoundError, UsageError
+from osprotocol.errors import (
+    InvalidOptionError,
+    InvalidTransitionError,
+    ScheduleNotFoundError,
+    UnknownWorkflowError,
+    UsageError,
+)
 from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
@@ -372,3 +378,152 @@ async def a_schedule_whose_workflow_no_worker_has_is_overdue(h: Harness) -> None
     assert f"no running worker has workflow {flow.name}" in (dead.info.problem or "")
     await dead.pause()
     assert (dead.info.overdue_since, dead.info.problem) == (None, None)
+
+
+@scenario(1)
+async def a_trigger_starts_one_run_with_the_input_and_options_of_the_schedule(h: Harness) -> None:
+    """It returns the handle to that run, which is the schedule's last run."""
+
+    @h.workflow
+    async def flow(ctx: Context, city: str) -> str:
+        return city
+
+    run = h.client.create_run(flow.with_options(labels={"team": "a"}), "Tokyo")
+    schedule = await h.client.schedule("by-hand", "@yearly", run)
+    execution = await schedule.trigger()
+    assert await execution.result == "Tokyo"
+    (only,) = await _runs(h.client, "by-hand")
+    assert (only.id, only.labels["team"]) == (execution.id, "a")
+    assert [one.info.last_run for one in await h.client.schedules() if one.name == "by-hand"] == [execution.id]
+
+
+@scenario(1, CLOCK)
+async def a_triggered_run_is_scheduled_at_that_moment(h: Harness) -> None:
+    """A second one in the same millisecond gets the next, even if the first has been deleted."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> datetime | None:
+        return ctx.scheduled_at
+
+    schedule = await h.client.schedule("by-hand", "@yearly", h.client.create_run(flow))
+    await h.advance(90)
+    now = h.now()
+    assert await (await schedule.trigger()).result == now
+    await h.client.prune(older_than=timedelta(0))
+    assert await (await schedule.trigger()).result == now + timedelta(milliseconds=1)
+
+
+@scenario(1, CLOCK)
+async def a_trigger_moves_no_tick(h: Harness) -> None:
+    """An interval keeps counting from when the schedule was set."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    schedule = await h.client.schedule("steady", _HOUR, h.client.create_run(flow))
+    await h.advance(_HOUR / 2)
+    await (await schedule.trigger()).result
+    await h.advance(_HOUR / 2)
+    _, tick = await _runs(h.client, "steady")
+    assert datetime.fromisoformat(tick.labels["scheduled-at"]) == schedule.info.next_ticks[0]
+
+
+@scenario(1, CLOCK)
+async def a_trigger_does_not_stand_for_the_tick_of_the_same_moment(h: Harness) -> None:
+    """A backfill still starts that tick."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    schedule = await h.client.schedule("punctual", "@hourly", h.client.create_run(flow))
+    tick = schedule.info.next_ticks[0]
+    await schedule.pause()
+    await h.advance(tick - h.now())
+    execution = await schedule.trigger()
+    (backfilled,) = await schedule.backfill(tick, tick)
+    assert backfilled != execution.id
+
+
+@scenario(1, CLOCK)
+async def a_paused_schedule_can_be_triggered(h: Harness) -> None:
+    """It stays paused."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    schedule = await h.client.schedule("resting", "@hourly", h.client.create_run(flow))
+    await schedule.pause()
+    execution = await schedule.trigger()
+    await h.advance(2 * _HOUR)
+    assert [(one.id, one.status) for one in await _runs(h.client, "resting")] == [(execution.id, RunStatus.COMPLETED)]
+
+
+@scenario(1, CLOCK)
+async def a_trigger_is_rejected_where_a_tick_would_be_skipped(h: Harness) -> None:
+    """The error names the run that has not ended, and no tick counts as skipped."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    schedule = await h.client.schedule("alone", "@hourly", h.client.create_run(flow))
+    await h.advance(_HOUR)
+    with refused(InvalidTransitionError) as caught:
+        await schedule.trigger()
+    assert [one.id for one in await _runs(h.client, "alone")] == [caught.error.run_id]
+    assert (await h.client.schedules())[0].info.skipped == 0
+
+
+@scenario(1, CLOCK)
+async def the_overlap_rule_treats_a_triggered_run_like_that_of_a_tick(h: Harness) -> None:
+    """With skip, it prevents the next tick. With cancel, it replaces the last run, and the next tick replaces it."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    run = h.client.create_run(flow)
+    await (await h.client.schedule("alone", "@hourly", run)).trigger()
+    for schedule in (
+        await h.client.schedule("beside", "@hourly", run, overlap="allow"),
+        await h.client.schedule("instead", "@hourly", run, overlap="cancel"),
+    ):
+        await schedule.trigger()
+        await schedule.trigger()
+    await h.advance(_HOUR)
+    await h.settle()
+    awaiting, cancelled = RunStatus.AWAITING, RunStatus.CANCELLED
+    assert [one.status for one in await _runs(h.client, "alone")] == [awaiting]
+    assert [one.status for one in await _runs(h.client, "beside")] == [awaiting] * 3
+    assert [one.status for one in await _runs(h.client, "instead")] == [cancelled, cancelled, awaiting]
+
+
+@scenario(1, CLOCK)
+async def a_trigger_that_cannot_start_its_run_cancels_nothing(h: Harness) -> None:
+    """The caller gets the error, and no tick counts as missed."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    schedule = await h.client.schedule("unknown", "@yearly", h.client.create_run(flow), overlap="cancel")
+    execution = await schedule.trigger()
+    await h.settle()
+    h.forget(flow)
+    with refused(UnknownWorkflowError):
+        await schedule.trigger()
+    assert await h.status(execution) is RunStatus.AWAITING
+    assert (await h.client.schedules())[0].info.missed == 0
+
+
+@scenario(1)
+async def a_deleted_schedule_cannot_be_triggered(h: Harness) -> None:
+    """Its old handle starts nothing."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    schedule = await h.client.schedule("gone", "@yearly", h.client.create_run(flow))
+    await schedule.delete()
+    with refused(ScheduleNotFoundError):
+        await schedule.trigger()

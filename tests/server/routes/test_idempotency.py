@@ -33,6 +33,19 @@ async def test_replay_gives_the_first_answer() -> None:
         assert "idempotency-replayed" not in first.headers
 
 
+@pytest.mark.parametrize("stored_bytes", [MAX_STORED_BYTES, 0])
+async def test_a_repeated_trigger_gets_the_same_run(stored_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also if the response was not stored, and although the overlap rule would reject another run."""
+    monkeypatch.setattr(responses, "MAX_STORED_BYTES", stored_bytes)
+    async with world() as made:
+        await call(made, "operator", "POST", "/schedules", json=BODY | {"name": "yearly", "rule": "@yearly"})
+        first = await call(made, "operator", "POST", "/schedules/yearly/trigger", key="k")
+        second = await call(made, "operator", "POST", "/schedules/yearly/trigger", key="k")
+        assert await runs(made) == 1
+        assert (first.status_code, second.status_code) == (201, 201)
+        assert second.headers["location"] == first.headers["location"] == f"{API}/runs/{first.json()['id']}"
+
+
 async def test_another_body_is_refused() -> None:
     """The same key with another body is 409 and changes nothing."""
     async with world() as made:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import datetime, timedelta
 from itertools import islice
 
@@ -18,7 +18,7 @@ from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
-from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedule, Tick, tick_of
+from osprotocol._lifecycle.schedules import DECLARED, LABEL, NEWER, TICK, Schedule, Tick, UnfinishedRun, tick_of
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
 from osprotocol._store.reader import Rows
@@ -27,7 +27,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._tracing.error_log import ErrorLog, describe
 from osprotocol._values.json import encode
 from osprotocol.engine import Acting, NewSchedule
-from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
+from osprotocol.errors import InvalidOptionError, InvalidTransitionError, LimitExceededError, ScheduleNotFoundError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import find_workflow
 
@@ -145,29 +145,36 @@ def _start(
 ) -> Schedule:
     """Start the run of a tick, unless it already had one or the overlap policy skips it."""
     start = _command(starts, schedule, tick)
-    if not _exists(transaction, start.id, staged) and not deleted_ticks.among(transaction, schedule.name, [tick]):
-        if schedule.overlap == "skip":
-            for _, run_id, _ in _unfinished(transaction, schedule.name, staged):
-                in_a_row = schedule.skipped_in_a_row + 1
-                return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
-        elif schedule.overlap == "cancel" and not start.is_expired(transaction.now):
-            cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
-            for key, _, seed in _unfinished(transaction, schedule.name, staged):
-                if seed == schedule.run:
-                    transaction.try_apply(key, cancel)
+    if not _had_run(transaction, Tick(schedule.name, tick), staged):
+        overlapped = _overlapped(transaction, schedule, staged)
+        if overlapped and schedule.overlap == "skip":
+            run_id, in_a_row = overlapped[0].id, schedule.skipped_in_a_row + 1
+            return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
+        if not start.is_expired(transaction.now):
+            _cancel(transaction, schedule, overlapped)
         hold_tick(transaction, transaction.apply(None, start).state.key, tick, period)
     return schedule._replace(run=start.id, skipped_in_a_row=0)
 
 
-def _unfinished(transaction: Transaction, name: str, staged: list[RunState]) -> Iterator[tuple[int, str, str]]:
-    """Yield key, id and seed of a schedule's unfinished runs, including their retries and forks."""
+def _overlapped(transaction: Transaction, schedule: Schedule, staged: list[RunState]) -> list[UnfinishedRun]:
+    """Return the runs to which a schedule's overlap rule applies, including those that the transaction has changed."""
     keys = {state.key for state in staged}
-    rows = [(key, *rest) for key, *rest in transaction.rows("unfinished_scheduled_runs", name) if key not in keys]
-    rows += [(state.key, state.id, state.seed, state.labels) for state in staged if not state.is_final]
-    for key, run_id, seed, labels in rows:
-        tick = tick_of(seed, labels)
-        if tick is not None and tick.schedule == name:
-            yield key, run_id, seed
+    stored = map(UnfinishedRun._make, transaction.rows("unfinished_scheduled_runs", schedule.name))
+    unfinished = [run for run in stored if run.key not in keys]
+    unfinished += [UnfinishedRun(run.key, run.id, run.seed, run.labels) for run in staged if not run.is_final]
+    return list(schedules.overlapped_runs(schedule, unfinished))
+
+
+def _cancel(transaction: Transaction, schedule: Schedule, runs: list[UnfinishedRun]) -> None:
+    """Cancel the runs that the next run of a schedule replaces."""
+    cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
+    for run in runs:
+        transaction.try_apply(run.key, cancel)
+
+
+def _had_run(transaction: Transaction, tick: Tick, staged: list[RunState]) -> bool:
+    """Return whether a tick has a run, or had one that was deleted."""
+    return _exists(transaction, tick.run_id, staged) or bool(deleted_ticks.among(transaction, tick.schedule, [tick.at]))
 
 
 def _exists(transaction: Transaction, run_id: str, staged: list[RunState]) -> bool:
@@ -292,6 +299,35 @@ def _queued(schedule: Schedule, start: c.Start) -> c.Start:
         return start
     policy = text_of(parse_policy(start.policy)._replace(runs=1))
     return start._replace(line=encode([f"backfill of {schedule.name}", None]), policy=policy, limit_source=OWN_LIMIT)
+
+
+def trigger(transaction: Transaction, starts: StartCommands, name: str, by: str, who: Acting | None) -> str:
+    """Start one run as if the schedule were due now, even if it is paused, and return the run's id.
+
+    Raises:
+        ScheduleNotFoundError: there is none of that name.
+        InvalidTransitionError: the overlap rule is ``skip``, and a run of the schedule has not ended.
+    """
+    transaction.check_reply(who)
+    transaction.lock(f"schedule {name}")
+    transaction.expect("unfinished_scheduled_runs", name)
+    schedule, staged = _find(transaction, name), _staged(transaction).get(name, [])
+    candidates = schedules.ticks_for_trigger(schedule, transaction.now)
+    tick = next(tick for tick in candidates if not _had_run(transaction, tick, staged))
+    overlapped = _overlapped(transaction, schedule, staged)
+    if overlapped and schedule.overlap == "skip":
+        run = transaction.state(overlapped[0].key)
+        advice = "this run of it has not ended, and its runs may not overlap; wait for the run, or cancel it"
+        raise InvalidTransitionError(run.id, f"trigger schedule {name}", run.status.value, advice)
+    if transaction.is_dry:
+        return tick.run_id  # the rest calls the user's code
+    start = _command(starts, schedule, tick.at)  # before the cancel, which an error would not take back
+    _cancel(transaction, schedule, overlapped)
+    transaction.audit("schedule.trigger", who, start.id, {"schedule": name}, by=by)
+    starter = by if who is None else who.person
+    transaction.apply(None, start._replace(policy=with_starters(start.policy, (starter,))))
+    transaction.execute("put_schedule", *schedule._replace(run=start.id, skipped_in_a_row=0, error=None).row)
+    return start.id
 
 
 def _find(transaction: Transaction, name: str) -> Schedule:

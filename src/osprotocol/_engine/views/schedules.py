@@ -6,7 +6,7 @@ from itertools import islice
 from typing import cast
 
 from osprotocol._foundation.clock import US_PER_S, to_datetime
-from osprotocol._lifecycle.schedules import DECLARED, Schedule
+from osprotocol._lifecycle.schedules import DECLARED, Schedule, UnfinishedRun, overlapped_runs
 from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.reader import Reader
 from osprotocol._tracing.error_log import describe
@@ -54,6 +54,18 @@ def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
         paused_by=schedule.paused_by,
         created_at=to_datetime(schedule.created_at),
     )._with_annex_of(schedule.input)
+
+
+def overlapped_run_by_schedule(reader: Reader) -> dict[str, str]:
+    """Return, by schedule, the id of the run that would prevent a trigger (``skip``) or that one would cancel."""
+
+    def first_overlapped(schedule: Schedule) -> UnfinishedRun | None:
+        unfinished = map(UnfinishedRun._make, reader.rows("unfinished_scheduled_runs", schedule.name))
+        return next(overlapped_runs(schedule, unfinished), None)
+
+    schedules = [Schedule._make(row) for row in reader.rows("all_schedules")]
+    runs = reader.map(first_overlapped, schedules)
+    return {schedule.name: run.id for schedule, run in zip(schedules, runs, strict=True) if run is not None}
 
 
 def split_schedule_problem(problem: str) -> tuple[str, str]:

@@ -1,7 +1,9 @@
-"""Commands for schedules: add, list, show, pause, resume, delete, backfill."""
+"""Commands for schedules: add, list, show, pause, resume, delete, trigger, backfill."""
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Annotated, Any
 
 import typer
@@ -34,6 +36,9 @@ _TIME_FORMAT = "%a %Y-%m-%d %H:%M:%S %Z"
 schedules = group("schedule", "Manage schedules, which start runs at set times.")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the schedule.")]
+Target = Annotated[
+    str | None, typer.Argument(metavar="[TARGET]", help="Module or file of the workflow. Not needed with a server.")
+]
 
 
 async def _find(client: Client, name: str) -> Schedule:
@@ -162,7 +167,7 @@ async def schedule_show(session: Session, name: Name) -> None:
 
 @command("pause", schedules)
 async def schedule_pause(session: Session, name: Name, by: By = None) -> None:
-    """Pause a schedule. It starts no runs until you resume it."""
+    """Pause a schedule. It starts no runs by itself until you resume it."""
     await _change(session, name, "paused", by)
 
 
@@ -192,6 +197,38 @@ async def _change(session: Session, name: str, new_state: str, by: str | None) -
         say("a worker whose code declares it will store it again; remove schedule= from the decorator, or pause it")
 
 
+@asynccontextmanager
+async def _schedule_with_code(session: Session, name: str, target: str | None, words: str) -> AsyncIterator[Schedule]:
+    """Yield a schedule whose runs this process or the server can start, which needs the workflow's options.
+
+    Raises:
+        CommandError: the workflow is not loaded. The advice repeats the `words` of the command.
+    """
+    if target is not None and not session.is_remote:
+        load_workflows([target])
+    async with session.connect() as client:
+        try:
+            yield await _find(client, name)
+        except UnknownWorkflowError as error:
+            if session.is_remote:
+                raise CommandError(str(error), error.code) from None  # a target would not help
+            advice = f"add its module or file: osp schedule {words} FILE.py:{error.name}"
+            raise CommandError(f"workflow {error.name!r} is not loaded; {advice}", error.code) from None
+
+
+@command("trigger", schedules)
+async def schedule_trigger(session: Session, name: Name, target: Target = None, by: By = None) -> None:
+    """Start one run of a schedule now, even if it is paused, and print the run's id.
+
+    The schedule's overlap rule applies, and its times do not change. A worker executes the run.
+    """
+    async with _schedule_with_code(session, name, target, f"trigger {name}") as schedule:
+        snapshot = (await schedule.trigger(by=by)).snapshot
+    session.write(snapshot, snapshot.id)
+    if snapshot.stuck and not session.json:
+        say(clean(snapshot.stuck))
+
+
 @command("backfill", schedules, price=_prices.BACKFILL)
 async def schedule_backfill(
     session: Session,
@@ -199,10 +236,7 @@ async def schedule_backfill(
     start: Annotated[
         str, typer.Option("--from", metavar="WHEN", help="Start of the period, such as 2026-12-01 or 7d (ago).")
     ],
-    target: Annotated[
-        str | None,
-        typer.Argument(metavar="[TARGET]", help="Module or file of the workflow. Not needed with a server."),
-    ] = None,
+    target: Target = None,
     end: Annotated[str | None, typer.Option("--to", metavar="WHEN", help="End of the period. Default: now.")] = None,
     by: By = None,
 ) -> None:
@@ -210,17 +244,10 @@ async def schedule_backfill(
 
     Runs that already started do not start again, even if they were pruned. Times are in the time zone of the schedule.
     """
-    if target is not None and not session.is_remote:
-        load_workflows([target])
-    async with session.connect() as client:
-        schedule = await _find(client, name)
+    async with _schedule_with_code(session, name, target, f"backfill {name} ...") as schedule:
         zone = zone_named(schedule.info.zone)
         first, last = moment(start, "--from", zone), moment(end or "0s", "--to", zone)
-        try:
-            ids = await schedule.backfill(first, last, by=by)
-        except UnknownWorkflowError as error:
-            advice = f"add its module or file: osp schedule backfill {name} ... FILE.py:{error.name}"
-            raise CommandError(f"workflow {error.name!r} is not loaded; {advice}", error.code) from None
+        ids = await schedule.backfill(first, last, by=by)
     if session.json:
         write(to_json(RunIds(run_ids=tuple(ids))))
         return

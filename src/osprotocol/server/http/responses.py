@@ -48,7 +48,7 @@ KEY_HEADER = "Idempotency-Key"
 REPLAYED_HEADER = "Idempotency-Replayed"
 MAX_STORED_BYTES = 65_536
 """The maximum size of a stored response. Larger ones are not stored, so that they cannot fill the database."""
-_COLLECTION_BY_SEGMENT = {"runs": "runs", "retry": "runs", "fork": "runs", "requests": "requests"}
+_COLLECTION_BY_SEGMENT = {"runs": "runs", "retry": "runs", "fork": "runs", "trigger": "runs", "requests": "requests"}
 """The collection of the resource that a POST creates, by the last segment of its path."""
 _PRINTABLE_ASCII = range(0x20, 0x7F)
 

@@ -10,12 +10,12 @@ from osprotocol import errors as e
 from osprotocol._foundation.ids import check_name
 from osprotocol.engine import NewSchedule, ScheduleAction
 from osprotocol.protocol.events import Page
-from osprotocol.protocol.http import BackfillBody, ReasonBody, RunIds, ScheduleBody
+from osprotocol.protocol.http import BackfillBody, ReasonBody, RunDetail, RunIds, ScheduleBody
 from osprotocol.protocol.run import no_options
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
-from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
+from osprotocol.server.http.responses import Call, detail_of, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import find_startable
 from osprotocol.server.state import Here, ScopedState
@@ -94,6 +94,28 @@ async def resume_schedule(name: str, here: Here, who: Starter, call: Reason) -> 
 async def delete_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
     """Delete a schedule, and return it. Its runs stay."""
     return await _change(here, call, name, "delete")
+
+
+@router.post(
+    "/schedules/{name}/trigger",
+    status_code=201,
+    responses=responses_of(RunDetail, *_CHANGING, e.InvalidTransitionError, e.UnknownWorkflowError, status=201),
+)
+async def trigger_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
+    """Start one run as if the schedule were due now, even if it is paused.
+
+    Returns 409 if the schedule skips overlapping runs, and one of its runs has not ended.
+    """
+    schedule = await find_schedule(here, name)
+
+    async def created(run_id: str | None) -> Response:
+        update = await here.engine.get(run_id or "")
+        return reply(await detail_of(here.engine, update), 201, f"/runs/{update.run_id}")
+
+    async def act() -> Response:
+        return await created(await here.engine.trigger(schedule.name, who.name))
+
+    return await execute_once(here, call, act, created)
 
 
 @router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGING))

@@ -355,15 +355,21 @@ async def _schedule(office: Office) -> None:
     overlap: Any = office.chance.choice(("skip", "allow", "cancel"))
     schedule = await client.schedule("ticking", timedelta(seconds=1), run, overlap=overlap, by="olaf")
     done = ["client.schedule"]
-    for verb in ("backfill", "pause", "resume", "delete"):
+    for verb in ("backfill", "pause", "trigger", "resume", "delete"):
         if f"schedule.{verb}" in office.draw.features:
             await (office.nap(900, 1_200) if verb == "delete" else office.nap(0, 100))
             now = to_datetime(office.node.wall_us)
             if verb == "backfill":  # a person asks for these; only ticks that were due since the backup are held
                 older = f"ticking {to_iso(ledger.backup_us)}"
                 ledger.touched.update(family for family, _ in ledger.lost if "ticking " < family <= older)
-            await getattr(schedule, verb)(*((now - timedelta(seconds=2), now) if verb == "backfill" else ()), by="olaf")
-            done.append(f"schedule.{verb}")
+            period = (now - timedelta(seconds=2), now) if verb == "backfill" else ()
+            try:
+                await getattr(schedule, verb)(*period, by="olaf")
+            except InvalidTransitionError:
+                if (verb, overlap) != ("trigger", "skip"):
+                    raise
+            else:
+                done.append(f"schedule.{verb}")
 
     def ticks() -> list[Run]:
         return [one for one in ledger.books.runs.values() if one.labels.get("schedule") == "ticking"]

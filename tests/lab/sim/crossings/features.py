@@ -41,6 +41,7 @@ _NEEDS: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(("run.delegate", "run.reassign"), ("ctx.wait_for_approval.approvers",)),
     **dict.fromkeys(("run.retry_now", "bulk.retry_now", "run.retry.again", "client.retry_many"), ("event.failure",)),
     **dict.fromkeys(("schedule.backfill", "schedule.resume", "schedule.delete"), ("client.schedule",)),
+    "schedule.trigger": ("client.schedule",),
     "schedule.pause": ("schedule.resume",),
     "run.respond": ("ctx.wait_for_input",),
     "run.send": ("ctx.wait_for_message",),

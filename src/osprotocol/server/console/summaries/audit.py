@@ -38,6 +38,7 @@ _VERB_AND_TARGET_BY_ACTION = {
     "schedule.pause": ("paused schedule", "schedule"),
     "schedule.resume": ("resumed schedule", "schedule"),
     "schedule.delete": ("deleted schedule", "schedule"),
+    "schedule.trigger": ("triggered schedule", "schedule"),
     "schedule.backfill": ("started missed runs of schedule", "schedule"),
     "user.add": ("added user", "user"),
     "user.change": ("changed user", "user"),
