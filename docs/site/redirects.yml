@@ -35,6 +35,7 @@ concepts.md#workers: workers.md#workers
 console.md#answer-from-a-notification: security.md#links-in-messages
 console.md#filter-runs: console.md#search-and-filter-runs
 console.md#keyboard-shortcuts: reference/console.md#keyboard-shortcuts
+console.md#pause-a-schedule: console.md#run-or-pause-a-schedule
 console.md#search: console.md#search-and-filter-runs
 contributing.md#console-pages: repository/src/osprotocol/server/console/README-md.md
 contributing.md#documents: repository/tests/docs/README-md.md

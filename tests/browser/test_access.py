@@ -59,6 +59,10 @@ async def furnish(desk: Desk) -> dict[str, str]:
     await desk.client.schedule("nightly", "0 2 * * *", nightly, zone="Europe/Berlin", by="ben")
     resting = await desk.client.schedule("resting", "@hourly", nightly)
     await resting.pause(by="ben")
+    await resting.trigger()
+    await (await desk.client.schedule("replacing", "@yearly", nightly, overlap="cancel")).trigger()
+    labels = {"note": "x" * 250, "empty": "", **{f"name-{number}": "value" for number in range(9)}}
+    await desk.client.start(flows.wait_a_day.with_options(labels=labels))
     parent = await desk.client.start(families.fan_out, families.tenants(7))
     pages = {
         "today": "/",
@@ -67,6 +71,7 @@ async def furnish(desk: Desk) -> dict[str, str]:
         "sheet": "/runs?sheet=keys",
         "runs": "/runs",
         "failures": "/runs?status=failed&continued=too",
+        "long label": f"/runs?label=note={labels['note']}",
         "no runs": "/runs?text=nothing-has-this",
         "inbox": "/inbox",
         "approval": request_path(waiting),
@@ -78,6 +83,9 @@ async def furnish(desk: Desk) -> dict[str, str]:
         "schedules": "/schedules",
         "schedule": "/schedules/nightly",
         "paused schedule": "/schedules/resting",
+        "schedule that cancels": "/schedules/replacing?sheet=run-replacing",
+        "workers": "/workers",
+        "worker": f"/workers/{(await desk.client.workers())[0].id}",
         "audit": "/audit",
         "settings": "/settings",
     }

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, Limit, _transfer, connect, step, workflow
+from osprotocol._engine.views.worker_details import read_worker_details
 from osprotocol._postgres.address import read_address
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError
@@ -76,6 +77,15 @@ async def test_waiting_runs_are_answered_in_the_other_database(tmp_path: Path, u
     with pytest.raises(EngineError, match="its runs were moved to postgresql://osp@127"):
         async with connect(tmp_path / "runs.db"):
             pass
+
+
+async def test_the_capacity_of_a_worker_is_moved_and_backed_up(tmp_path: Path, url: str) -> None:
+    async with connect(tmp_path / "runs.db", concurrency=7) as client:
+        (worker,) = await client.workers()
+    _transfer.move(tmp_path / "runs.db", read_address(url))
+    _transfer.save(read_address(url), tmp_path / "backup.db", 0)
+    async with connect(tmp_path / "backup.db", worker=False) as client:
+        assert (await client._engine.readers.read(read_worker_details))[worker.id].capacity.slots.size == 7
 
 
 @workflow(name="moving-joined", limit=Limit(1, when_full="join"))

@@ -14,6 +14,7 @@ import psycopg
 import pytest
 
 from osprotocol import __version__, connect
+from osprotocol._engine.views.worker_details import read_worker_details
 from osprotocol._foundation import limits
 from osprotocol._lifecycle.formats import FIRST_FORMAT, NEWEST_FORMAT, SAFE_RECOVERY, SAGAS, STABLE_REPLAY
 from tests.patience import PATIENCE_S
@@ -142,6 +143,16 @@ async def test_it_continues_a_run_that_uses_nothing_new(old):
     async with only_old(old) as client:
         assert old.do("approve", run.id) is None
         assert await (await client.get(run.id)).result != __version__
+
+
+@OF_ANY_FORMAT
+async def test_the_console_lists_it_with_its_code_and_without_a_capacity(old):
+    async with only_old(old) as client:
+        await (await flows.plain.start(False)).result  # by now it has published its workflows
+        details_by_worker = await client._engine.readers.read(read_worker_details)
+        (worker,) = [worker for worker in await client.workers() if worker.status == "alive"]
+    details = details_by_worker[worker.id]
+    assert (details.capacity, flows.plain.name in details.definition_by_workflow) == (None, True)
 
 
 @OF_ANY_FORMAT

@@ -48,6 +48,7 @@ ALLOWED_SCANS = {
     "celery_of_workers": "likewise",
     "all_workers": "a table of processes, with a limit",
     "worker_details": "likewise",
+    "all_unfinished_scheduled_runs": "only the index of the unfinished runs of schedules",
     "forget_workers": "a table of processes, at each join",
     "leftover_parts": "the index of recent parts, once a minute and when workers come or go",
     "newest_audit": "from the end, with a limit",

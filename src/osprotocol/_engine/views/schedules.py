@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from itertools import islice
 from typing import cast
 
+from osprotocol._engine.views.outlines import outlines_of
 from osprotocol._foundation.clock import US_PER_S, to_datetime
-from osprotocol._lifecycle.schedules import DECLARED, Schedule, UnfinishedRun, overlapped_runs
+from osprotocol._lifecycle.schedules import DECLARED, Schedule
 from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.reader import Reader
 from osprotocol._tracing.error_log import describe
@@ -20,19 +22,35 @@ _REPEATED_SKIPS = 2
 
 def all_schedules(reader: Reader, now: int) -> list[ScheduleInfo]:
     """Return every schedule, ordered by name."""
-    return reader.map(lambda row: info_of(reader, Schedule._make(row), now), reader.rows("all_schedules"))
+    return _infos_of(reader, [Schedule._make(row) for row in reader.rows("all_schedules")], now)
 
 
 def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
     """Return a schedule in its wire form."""
+    return _infos_of(reader, [schedule], now)[0]
+
+
+def _infos_of(reader: Reader, schedules: Sequence[Schedule], now: int) -> list[ScheduleInfo]:
+    """Return schedules in their wire form. Explaining their problems takes at most two queries for all of them."""
+    served: set[str] = set()
+    if any(_overdue_at(schedule, now) is not None for schedule in schedules):
+        for peer in map(Peer._make, reader.rows_for_display("living_workers")):
+            served.update(codes_in(peer.workflows))
+    skipped_for = [run_id for run_id in map(_repeatedly_skipped_for, schedules) if run_id is not None]
+    outlines = outlines_of(reader, skipped_for) if skipped_for else []
+    unfinished = {outline.id for outline in outlines if not outline.has_ended}
+    return [_info(schedule, now, served, _repeatedly_skipped_for(schedule) in unfinished) for schedule in schedules]
+
+
+def _info(schedule: Schedule, now: int, served: Collection[str], is_blocked: bool) -> ScheduleInfo:
     ticks, error = list[int](), schedule.error
-    overdue_at = schedule.next_at if schedule.next_at is not None and schedule.next_at < now - _OVERDUE_US else None
+    overdue_at = _overdue_at(schedule, now)
     if schedule.next_at is not None:
         try:
             ticks = list(islice(schedule.timing.after(max(now, schedule.settled_at)), _NEXT_TICKS))
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
-    problem = None if schedule.paused_at else _problem(reader, schedule, error, is_overdue=overdue_at is not None)
+    problem = None if schedule.paused_at else _problem(schedule, error, overdue_at is not None, served)
     return ScheduleInfo(
         name=schedule.name,
         workflow=schedule.workflow,
@@ -48,24 +66,12 @@ def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
         missed=schedule.missed,
         overdue_since=None if overdue_at is None else to_datetime(overdue_at),
         problem=problem,
-        is_blocked=problem is None and not schedule.paused_at and _is_blocked(reader, schedule),
+        is_blocked=problem is None and not schedule.paused_at and is_blocked,
         is_declared=schedule.set_by == DECLARED,
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
         paused_by=schedule.paused_by,
         created_at=to_datetime(schedule.created_at),
     )._with_annex_of(schedule.input)
-
-
-def overlapped_run_by_schedule(reader: Reader) -> dict[str, str]:
-    """Return, by schedule, the id of the run that would prevent a trigger (``skip``) or that one would cancel."""
-
-    def first_overlapped(schedule: Schedule) -> UnfinishedRun | None:
-        unfinished = map(UnfinishedRun._make, reader.rows("unfinished_scheduled_runs", schedule.name))
-        return next(overlapped_runs(schedule, unfinished), None)
-
-    schedules = [Schedule._make(row) for row in reader.rows("all_schedules")]
-    runs = reader.map(first_overlapped, schedules)
-    return {schedule.name: run.id for schedule, run in zip(schedules, runs, strict=True) if run is not None}
 
 
 def split_schedule_problem(problem: str) -> tuple[str, str]:
@@ -74,20 +80,20 @@ def split_schedule_problem(problem: str) -> tuple[str, str]:
     return state, cause
 
 
-def _problem(reader: Reader, schedule: Schedule, error: str | None, *, is_overdue: bool) -> str | None:
+def _problem(schedule: Schedule, error: str | None, is_overdue: bool, served: Collection[str]) -> str | None:
     if not is_overdue:
         return None if error is None else f"cannot start its runs: {error}"
-    peers = map(Peer._make, reader.rows_for_display("living_workers"))
-    if not any(schedule.workflow in codes_in(peer.workflows) for peer in peers):
+    if schedule.workflow not in served:
         return f"is overdue: no running worker has workflow {schedule.workflow}; start one, or delete the schedule"
     return f"is overdue: {error or 'its workers do not start it; see their logs'}"
 
 
-def _is_blocked(reader: Reader, schedule: Schedule) -> bool:
-    if schedule.skipped_in_a_row < _REPEATED_SKIPS or schedule.skipped_for is None:
-        return False
-    run = reader.find(schedule.skipped_for)
-    return run is not None and not run.is_final
+def _overdue_at(schedule: Schedule, now: int) -> int | None:
+    return schedule.next_at if schedule.next_at is not None and schedule.next_at < now - _OVERDUE_US else None
+
+
+def _repeatedly_skipped_for(schedule: Schedule) -> str | None:
+    return schedule.skipped_for if schedule.skipped_in_a_row >= _REPEATED_SKIPS else None
 
 
 def skipping_since(reader: Reader) -> dict[str, int]:

@@ -229,6 +229,13 @@ UNION ALL SELECT min((SELECT min(next_at) FROM schedules WHERE workflow = value 
 SELECT key, id, seed, labels FROM runs WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%'
 AND iif(json_valid(labels), labels ->> 'schedule', NULL) = ? ORDER BY created_at;
 
+-- name: all_unfinished_scheduled_runs
+SELECT key, id, seed, labels FROM runs INDEXED BY runs_scheduled
+WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%' ORDER BY created_at;
+
+-- name: runs_among
+SELECT {runs_now} FROM runs WHERE id IN (SELECT value FROM json_each(?));
+
 -- name: next_in_line
 SELECT key FROM runs INDEXED BY runs_next WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
 AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key LIMIT ?;

@@ -22,6 +22,7 @@ from osprotocol._engine.views.failures import histogram
 from osprotocol._engine.views.lookup import find_each, find_run
 from osprotocol._engine.views.outlines import outlines_of, unfinished_children
 from osprotocol._engine.views.parts import PartsReader
+from osprotocol._engine.views.schedule_details import ScheduleDetails, read_schedule_details
 from osprotocol._engine.views.snapshots import StoredUpdate, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._engine.views.step_pages import step_page
@@ -425,6 +426,20 @@ class ScopedEngine:
         """Return the schedules of the visible workflows, redacted."""
         visible = [one for one in await self._engine.schedules() if self._who.sees(one.workflow)]
         return [redact_any(one, fully=self._fully) for one in visible]
+
+    async def schedules_with_details(self) -> list[tuple[ScheduleInfo, ScheduleDetails]]:
+        """Return `schedules`, each with its details. A last run of a hidden workflow is left out."""
+        schedules, now = await self.schedules(), self._engine.clock.now()
+        details_by_name = await self._engine.readers.read(lambda reader: read_schedule_details(reader, now))
+
+        async def to_visible(details: ScheduleDetails) -> ScheduleDetails:
+            run = details.last_run
+            if run is None or not self._who.sees(run.workflow):
+                return details._replace(last_run=None)
+            return details._replace(last_run=redact_model(await self._scope.run(run), fully=self._fully))
+
+        # A schedule may be deleted between the two reads.
+        return [(one, await to_visible(details_by_name[one.name])) for one in schedules if one.name in details_by_name]
 
     async def queues(self) -> list[QueueHealth]:
         """Return how the visible workflows are doing, with their errors redacted."""

@@ -46,7 +46,7 @@ from osprotocol.server.console.error_pages import error_page_of
 from osprotocol.server.console.routing import linker
 from osprotocol.server.console.static_files import static_url
 from osprotocol.server.console.summaries.audit import sentence_of
-from osprotocol.server.console.summaries.rows import row_detail_of
+from osprotocol.server.console.summaries.rows import labels_of, row_detail_of, row_labels_of
 from osprotocol.server.console.visible import SCRIPT_PATTERN, folded, visible
 from osprotocol.server.http.prefix import url
 from osprotocol.server.state import ScopedState
@@ -71,7 +71,7 @@ NOTICES = {
     "woken": "The next try begins as soon as a worker is free.",
     "forked": "This is the new run. It keeps the steps that you chose.",
     "started": "Started.",
-    "schedule-paused": "Paused. It starts no runs until you resume it.",
+    "schedule-paused": "Paused. It starts no runs by itself until you resume it.",
     "schedule-resumed": "Resumed. The next run starts at the next set time.",
     "saved": "Saved.",
     "revoked": "Token revoked.",
@@ -157,6 +157,8 @@ environment.globals.update(
     prices=_prices,
     on_expiry=on_expiry,
     row_detail_of=row_detail_of,
+    labels_of=labels_of,
+    row_labels_of=row_labels_of,
     limit_reason_words=limit_reason_words,
     next_try_of=next_try_of,
     try_waits_for_limit=try_waits_for_limit,

@@ -72,7 +72,7 @@ def selected(asked: QueryParams, now: datetime) -> Filter:
     found = filter_of(
         [one for one in asked.getlist("status") if one] or None,
         given["workflow"] or None,
-        [one.strip() for one in asked.getlist("label") if one.strip()] or None,
+        [one for one in asked.getlist("label") if one.strip()] or None,  # spaces are part of a label
         _searched(given["text"]),
         parent=given["parent"] or None,
         failure=given["failure"] or None,

@@ -1,25 +1,31 @@
-"""Schedules: what starts runs at set times, with its next times and last runs; pause and resume."""
+"""Schedules: what starts runs at set times, with its next times and last runs; run now, pause and resume."""
 
 from __future__ import annotations
 
 from typing import Annotated, Literal
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
+from osprotocol._foundation.ids import Ids
+from osprotocol._lifecycle.schedules import LABEL
 from osprotocol._lifecycle.ticks import zone_for_display
 from osprotocol.engine import Filter
+from osprotocol.errors import OSProtocolError, RunError, ScheduleNotFoundError, UsageError
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.submitting import Submission
+from osprotocol.server.console.summaries.schedules import TITLE_BY_GROUP, ScheduleRow, grouped
 from osprotocol.server.routes.schedules import find_schedule
-from osprotocol.server.state import Here
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
 Reader = Annotated[Principal, allow(Permission.READ)]
+Starter = Annotated[Principal, allow(Permission.START)]
 _RECENT = 10
 _OVERLAPS = {
     "skip": "No new run starts while the last one has not ended.",
@@ -30,36 +36,67 @@ _OVERLAPS = {
 
 @router.get("/schedules")
 async def schedules_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
-    """All schedules, with the next time and the last run of each."""
-    found = await here.engine.schedules()
-    run_by_id = await here.scoped.snapshots([one.last_run for one in found if one.last_run is not None])
-    last = {one.name: run_by_id.get(one.last_run or "") for one in found}
-    return await render(request, "schedules.html", schedules=found, last=last)
+    """All schedules, with the next time and the last run of each. Those that need attention come first."""
+    groups = grouped(await _rows(here))
+    return await render(request, "schedules.html", groups=groups, titles=TITLE_BY_GROUP, once=Ids().secret())
 
 
 @router.get("/schedules/{name}")
 async def schedule_page(name: str, request: Request, here: Here, who: Reader) -> HTMLResponse:
     """One schedule: its next times, its last runs, and what it skipped or missed."""
-    schedule = await find_schedule(here, name)
-    runs = await here.engine.list_runs(Filter(labels={"schedule": name}), _RECENT, None)
-    zone = zone_for_display(schedule.zone)
-    return await render(
-        request,
-        "schedule.html",
-        schedule=schedule,
-        zone=str(zone),
-        ticks=[(tick, tick.astimezone(zone)) for tick in schedule.next_ticks],
-        overlap=_OVERLAPS[schedule.overlap],
-        runs=runs.items,
-    )
+    return await _show(request, here, name)
+
+
+@router.post("/schedules/{name}/trigger")
+async def trigger(name: str, request: Request, here: Here, who: Starter) -> Response:
+    """Start one run now and lead to it. A run is cancelled only if the form has named it; otherwise the page asks."""
+    form = await request.form(max_files=0)
+    row = await _row(here, name)
+    submission = Submission(here, str(form.get("once", "")), f"schedule {name}")
+    cancels_unannounced = row.replaced_run not in (None, form.get("cancels"))
+    if cancels_unannounced and await submission.earlier_run() is None:
+        return see(f"/schedules/{quote(name, safe='')}?{urlencode({'sheet': f'run-{name}'})}")
+    try:
+        run_id = await submission.start_once(lambda: here.engine.trigger(name, who.name))
+    except (RunError, UsageError) as error:
+        return await _show(request, here, name, error)
+    return see(f"/runs/{quote(run_id, safe='')}?done=started")
 
 
 @router.post("/schedules/{name}/{action}")
-async def change(
-    name: str, action: Literal["pause", "resume"], here: Here, who: Annotated[Principal, allow(Permission.START)]
-) -> Response:
+async def change(name: str, action: Literal["pause", "resume"], here: Here, who: Starter) -> Response:
     """Pause or resume, as a button asks."""
     schedule = await find_schedule(here, name)
     with acting_as(who):
         await here.engine.change_schedule(schedule.name, action, who.name)
     return see(f"/schedules/{quote(name, safe='')}?done=schedule-{action}d")
+
+
+async def _rows(here: ScopedState) -> list[ScheduleRow]:
+    return [ScheduleRow(info, details) for info, details in await here.scoped.schedules_with_details()]
+
+
+async def _row(here: ScopedState, name: str) -> ScheduleRow:
+    for row in await _rows(here):
+        if row.info.name == name:
+            return row
+    raise ScheduleNotFoundError(name)
+
+
+async def _show(request: Request, here: ScopedState, name: str, problem: OSProtocolError | None = None) -> HTMLResponse:
+    row = await _row(here, name)
+    runs = await here.engine.list_runs(Filter(labels={LABEL: name}), _RECENT, None)
+    zone = zone_for_display(row.info.zone)
+    return await render(
+        request,
+        "schedule.html",
+        status=200 if problem is None else problem.http_status,
+        problem=problem,
+        row=row,
+        schedule=row.info,
+        zone=str(zone),
+        ticks=[(tick, tick.astimezone(zone)) for tick in row.info.next_ticks],
+        overlap=_OVERLAPS[row.info.overlap],
+        runs=runs.items,
+        once=Ids().secret(),
+    )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -11,14 +10,13 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.durations import read_duration
 from osprotocol._values.json import digest, encode
 from osprotocol._values.problems import is_shortened
-from osprotocol.engine import Update
-from osprotocol.errors import DuplicateRequestError, InvalidOptionError, InvalidValueError
+from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
-from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.console.schema_forms.fields import Form
 from osprotocol.server.console.schema_forms.parsing import ParsedForm, read
 from osprotocol.server.console.schema_forms.shapes import ABSENT
+from osprotocol.server.console.submitting import Submission
 from osprotocol.server.state import ScopedState
 from osprotocol.workflow import find_workflow
 
@@ -28,7 +26,6 @@ ACTIONS = (
     ("continue", "the run continues, with a log entry"),
 )
 _FIELD_BY_OPTION = {"Timeout.ms": "timeout", "RunOptions.labels": "labels", "RunOptions.idempotency_key": "key"}
-_NONCE = re.compile(r"[0-9a-zA-Z]{10,80}")
 
 
 def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[str, str]]]:
@@ -69,16 +66,11 @@ async def start(here: ScopedState, name: str, form: Form | None, options: RunOpt
     """
     data = _input_json(name, form)
     fingerprint = digest(data + encode(options.to_wire()).encode())[:16]
-    key = f"{here.who.name} form {nonce} {fingerprint}" if _NONCE.fullmatch(nonce) else None
-    try:
-        with acting_as(here.who, reply_key=key, reply_digest=""):
-            update: Update = await here.engine.start(name, data, options)
-    except DuplicateRequestError:
-        response = await here.services.idempotency.find_response(key or "")
-        if response is None or response.run is None:
-            raise
-        return str(response.run)
-    return update.run_id
+
+    async def start_run() -> str:
+        return (await here.engine.start(name, data, options)).run_id
+
+    return await Submission(here, nonce, fingerprint).start_once(start_run)
 
 
 def _input_json(name: str, form: Form | None) -> bytes:

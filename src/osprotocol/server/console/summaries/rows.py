@@ -1,10 +1,14 @@
-"""The status detail of a run, for its row in a list. Pure."""
+"""The status detail and the labels of a run, for its row in a list. Pure."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import NamedTuple
+from urllib.parse import urlencode
 
+from osprotocol._lifecycle.schedules import TICK
 from osprotocol._text.format import count
 from osprotocol._text.status import (
     NEEDS_DEVELOPER,
@@ -16,6 +20,7 @@ from osprotocol._text.status import (
     split_stuck,
     with_reason,
 )
+from osprotocol._values.redaction import MASK
 from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
@@ -38,6 +43,40 @@ class RowDetail:
     is_bad: bool = False
     since: datetime | None = None
     needs_person: bool = False
+
+
+class Label(NamedTuple):
+    """A label of a run, as a link.
+
+    Attributes:
+        href: the list of the runs that have the label; None if it is redacted, because no run has that text.
+    """
+
+    name: str
+    value: str
+    href: str | None
+
+
+def labels_of(run: RunSnapshot, filters: Sequence[tuple[str, str]] = ()) -> list[Label]:
+    """Return the labels of a run. Each leads to the list of runs that has these filters and the label."""
+    kept = list(filters)
+    if run.parent_id is not None and all(name != "children" for name, _ in kept):
+        kept.append(("children", "too"))  # or the list would hide this very run
+
+    def href_of(label: str) -> str | None:
+        return None if MASK in label else f"/runs?{urlencode(list(dict.fromkeys([*kept, ('label', label)])))}"
+
+    return [Label(name, value, href_of(f"{name}={value}")) for name, value in run.labels.items()]
+
+
+def row_labels_of(run: RunSnapshot, filters: Sequence[tuple[str, str]]) -> list[Label]:
+    """Return the labels for a run's row in a list that has these filters.
+
+    A label by which the list is filtered comes last, because all rows have it. The time of a schedule's tick is left
+    out, because no other run has it.
+    """
+    shown = [label for label in labels_of(run, filters) if label.name != TICK]
+    return sorted(shown, key=lambda label: ("label", f"{label.name}={label.value}") in filters)
 
 
 def row_detail_of(run: RunSnapshot) -> RowDetail:
