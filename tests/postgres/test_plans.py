@@ -6,6 +6,8 @@ import psycopg
 import pytest
 
 from osprotocol import Context, connect, current_step, step, workflow
+from osprotocol._client.engine_access import engine_of
+from osprotocol._engine.views.period_medians import answers_since, median_duration
 from osprotocol._postgres.migrations import prepare
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -63,7 +65,12 @@ async def test_no_table_that_grows_is_read_from_end_to_end(server: Server) -> No
         assert (await client.failures()).runs == 0
         await run.approve()
         assert await run.result == "well"
-        assert sum(one.completed for one in (await client.histogram()).columns) == 1
+        histogram = await client.histogram()
+        assert sum(one.completed for one in histogram.columns) == 1
+        read = engine_of(client).readers.read
+        assert await read(lambda reader: median_duration(reader, histogram, None))
+        assert (await read(lambda reader: answers_since(reader, 0))).median(None)
+        assert await read(lambda reader: reader.rows("family_summary", (reader.find(run.id).key,)))
     after = await scans(server, schema)
     assert {table for table in _TABLES if after[table] > before[table]} == set()
     assert {index for index in _INDEXES if after[index] == before[index]} == set()

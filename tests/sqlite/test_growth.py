@@ -67,6 +67,14 @@ async def test_a_page_of_an_inbox_reads_no_other_requests(tmp_path: Path, chosen
     assert await growth(tmp_path, lambda client, rows: ask(client, teams(rows)), read) < 1.1
 
 
+async def test_the_summary_of_a_family_reads_no_other_runs(tmp_path: Path) -> None:
+    def read(engine: EmbeddedEngine) -> None:
+        [(highest_format, _)] = engine.store.here.rows("family_summary", (1,))
+        assert highest_format
+
+    assert await growth(tmp_path, lambda client, rows: ask(client, teams(rows)), read) < 1.1
+
+
 async def test_a_closed_request_leaves_the_inboxes(tmp_path: Path) -> None:
     async with opened(tmp_path / "runs.db") as (client, engine):
         [run_id] = await ask(client, [["ann", "@büro"]])

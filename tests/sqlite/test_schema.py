@@ -55,7 +55,7 @@ ALLOWED_SCANS = {
     "newest_events": "from the end, with a limit",
     "count_values": "for osp doctor",
     "newest_lengths": "from the end, with a limit",
-    "newest_waits": "from the end of the index of closed requests to people, with a limit",
+    "newest_answers": "from the end of the index of closed requests to people, with a limit",
     "newest_decisions": "from the end of the index of closed requests to people, with a limit",
     "count_runs": "a row for each workflow and status, and the index of what has not ended",
     "count_requests": "only the index of the open ones",

@@ -35,13 +35,7 @@ class Undos:
         self._owed_by_block: dict[str, list[Undo]] = {}
         self._active_rollbacks: set[str] = set()
         self._rolled_back_branches: set[str] = set()
-        self._has_skipped = False
         self.completed: dict[str, None] = {}
-
-    @property
-    def has_incomplete_saga(self) -> bool:
-        """Whether a saga is open, or a person has skipped a part of its rollback."""
-        return self._has_skipped or bool(self._owed_by_block)
 
     def is_undo(self, position: str) -> bool:
         """Return whether a step at this position belongs to a rollback that is under way."""
@@ -73,7 +67,6 @@ class Undos:
             case saga_records.ROLLING_BACK:
                 self._begin_rollback(_branch_of(position))
             case saga_records.ROLLED_BACK:
-                self._has_skipped |= bool(data.get("skipped") or data.get("skippedWait"))
                 return self._end_rollback(position, data.get("skipped", ()))
             case "run.completed" | "run.failed" | "run.cancelled":
                 return sorted((undo for undos in self._owed_by_block.values() for undo in undos), reverse=True)

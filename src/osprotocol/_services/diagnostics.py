@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
+from datetime import datetime
+
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
 from osprotocol._engine.views.durations import History, read_buckets, read_history
+from osprotocol._engine.views.period_medians import Answers, Median, answers_since, median_duration
 from osprotocol._engine.views.schedules import skipping_since
 from osprotocol._engine.views.statistics import Decisions, count_decisions, count_workflow
+from osprotocol._foundation.clock import from_datetime
 from osprotocol._store.database import Database
+from osprotocol._store.reader import Reader
+from osprotocol.protocol.failures import Histogram
 from osprotocol.protocol.statistics import WorkflowStatistics
 
 
@@ -31,6 +38,23 @@ class Diagnostics:
     async def statistics_of(self, workflow: str) -> WorkflowStatistics | None:
         """Return the statistics of a workflow; None if it has no runs."""
         return await self._database.read(lambda reader: count_workflow(reader, workflow))
+
+    async def median_duration(self, histogram: Histogram, workflows: Collection[str] | None) -> Median | None:
+        """Return the median duration of the runs in the histogram of some workflows, or of all."""
+        return await self._database.read(lambda reader: median_duration(reader, histogram, workflows))
+
+    async def median_durations(self, histogram_by_workflow: Mapping[str, Histogram]) -> dict[str, Median | None]:
+        """Return the `median_duration` of each of some workflows."""
+        names = list(histogram_by_workflow)
+
+        def read(reader: Reader) -> list[Median | None]:
+            return reader.map(lambda name: median_duration(reader, histogram_by_workflow[name], [name]), names)
+
+        return dict(zip(names, await self._database.read(read), strict=True))
+
+    async def answers_since(self, since: datetime) -> Answers:
+        """Return the requests that people have answered since an instant."""
+        return await self._database.read(lambda reader: answers_since(reader, from_datetime(since)))
 
     async def history(self, workflow: str) -> History:
         """Return the last two days of a workflow."""

@@ -32,7 +32,7 @@ def describe_skipped_undos(run: RunState, was_in_saga: bool, read_journal: Calla
             skipped = found
     lines = [_skipped(run, skipped)] if skipped else []
     if may_follow_saga and undos.completed:
-        lines.append(_kept(list(undos.completed)))
+        lines.append(_kept(len(undos.completed)))
     return lines
 
 
@@ -43,6 +43,6 @@ def _skipped(run: RunState, skipped: list[Undo]) -> str:
     return f"the run ended inside a saga, so these undos were skipped or cut off: {names}. {_ADVICE}"
 
 
-def _kept(blocks: list[str]) -> str:
-    sagas = f"the saga at position {blocks[0]}" + (f" and {len(blocks) - 1:,} more" if len(blocks) > 1 else "")
-    return f"the run was cancelled after {sagas} had completed, so nothing was undone there"
+def _kept(sagas: int) -> str:
+    counted = "a saga" if sagas == 1 else f"{sagas:,} sagas"
+    return f"the run was cancelled after {counted} had completed, so nothing was undone there"

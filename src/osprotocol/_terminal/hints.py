@@ -98,14 +98,14 @@ class Hints:
             return in_worker
         return f"continues when you repeat this {repeat}\n  in a worker instead, it {in_worker}"
 
-    def failure(self, run: RunSnapshot) -> str:
-        """Return what to do about a run that has just failed."""
-        return f"run {run.id} has failed; after a repair, {self._retry(run)}"
+    def failure(self, run: RunSnapshot, saga_clause: str = "") -> str:
+        """Return what to do about a run that has just failed. `saga_clause` says what a retry does with its sagas."""
+        return f"run {run.id} has failed; after a repair, {self._retry(run, saga_clause)}"
 
-    def _retry(self, run: RunSnapshot) -> str:
+    def _retry(self, run: RunSnapshot, saga_clause: str = "") -> str:
         """Return how to retry a failed or cancelled run, and below it what that repeats."""
         command = self.command(f"retry {run.id} --run {system.quote(self.target)}")
-        return f"retry it with: {command}\n  ({_prices.RETRY})"
+        return f"retry it with: {command}\n  ({saga_clause or _prices.RETRY})"
 
     def ended_earlier(self, run: RunSnapshot) -> str:
         """Return, in lines, that the run of a key had already ended, when, and how to retry or start afresh."""

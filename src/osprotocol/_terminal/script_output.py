@@ -18,6 +18,7 @@ from osprotocol._foundation.tasks import cancel_all, start_task
 from osprotocol._foundation.urls import address_in_environment, is_server
 from osprotocol._terminal.display import Bar, Display, can_show_bar
 from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol._terminal.running_steps import RunningSteps
 from osprotocol._terminal.text import clean, is_terminal, real_now, say
 from osprotocol._text.status import is_pause
@@ -61,7 +62,8 @@ class ScriptOutput:
                 yield
         except RunFailedError as error:
             if is_terminal(sys.stderr):
-                error.add_note(hints.failure(execution.snapshot))  # the traceback would scroll a printed hint away
+                # The traceback would scroll a printed hint away.
+                error.add_note(hints.failure(execution.snapshot, await saga_clause(execution)))
             raise
         except asyncio.CancelledError:  # asyncio's reaction to Ctrl-C
             with suppress(OSProtocolError):  # the interrupt matters more than a database that is gone

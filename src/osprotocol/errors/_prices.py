@@ -22,4 +22,8 @@ ACCEPT_AFTER_CRASH: Final = (
 CONTINUE: Final = "steps without a recorded result then run, even if they have run before"
 BACKFILL: Final = "a backfill uses today's rule, so it repeats periods that ran at other times under an earlier one"
 FORCE_IN_SAGA: Final = "force skips all remaining undos, and the run cannot be retried"
-RETRY_SAGA: Final = "if the failure has rolled a saga back, a retry repeats its whole block, with new idempotency keys"
+RETRY_SAGA: Final = "all steps of the saga run again, with new idempotency keys"
+RETRY_SAGAS: Final = "all steps of these sagas run again, with new idempotency keys"
+RETRY_WITHOUT_SAGA: Final = (
+    "a retry keeps completed steps, and executes the others again, even if they have had their effect"
+)

@@ -25,7 +25,14 @@ async def load(ctx: Context) -> Total:
 @workflow(queue="gpu")
 async def train(ctx: Context) -> float:
     return await ctx.step(parse, "b")
+
+@workflow
+async def booking(ctx: Context) -> None:
+    async with ctx.saga() as saga:
+        saga.undo(abs, 1)
+        await ctx.step(parse, "missing")
 """
+REPEATS_SAGA = "a saga was rolled back, so all steps of the saga run again"
 
 
 @pytest.fixture
@@ -47,6 +54,21 @@ def test_the_retry_executes_only_what_had_failed_and_prints_the_result(osp, fold
     said = osp("retry", failed, "--run", target)
     assert (said.code, said.json) == (0, {"value": 3})
     assert (folder / "effects").read_text().split() == ["a", "b", "b"]
+
+
+def test_the_hint_after_a_rollback_says_that_the_saga_runs_again(osp, failed):
+    assert f"({REPEATS_SAGA}" in osp("run", "batch.py:booking").err
+
+
+@pytest.mark.parametrize("options", [(), ("--run", "batch.py")])
+def test_the_retry_of_a_rollback_says_that_the_saga_runs_again(osp, failed, options):
+    run_id = osp("run", "batch.py:booking", "--json").json["id"]
+    said = osp("retry", run_id, *options).err.partition("has failed")[0]
+    assert REPEATS_SAGA in said
+
+
+def test_the_retry_of_a_run_without_a_saga_does_not_speak_of_one(osp, failed):
+    assert "saga" not in osp("retry", failed).err
 
 
 def test_json_is_that_of_osp_run(osp, failed):

@@ -125,7 +125,7 @@ async def test_no_retry_follows_a_forced_cancel(client, depth):
     run = await start(client, code)
     [innermost] = (await client.runs(workflow="sagas.retries.level0" if depth else "sagas.order")).items
     await (await client.get(innermost.id)).cancel(graceful=False)
-    with pytest.raises(InvalidTransitionError, match="has ended before the saga at position 1 was rolled back"):
+    with pytest.raises(InvalidTransitionError, match="has ended before a saga was rolled back"):
         await retried(client, run)
 
 
@@ -149,7 +149,7 @@ async def test_a_child_run_of_a_saga_that_has_rolled_back_is_not_retried_alone(c
 @connected
 async def test_there_is_no_fork_inside_a_saga(client, then, after_step):
     run = await start(client, order(then))
-    with pytest.raises(InvalidOptionError, match="while the saga at position 1 was open"):
+    with pytest.raises(InvalidOptionError, match="while a saga was open"):
         await run.fork(after_step=after_step)
 
 

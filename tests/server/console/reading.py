@@ -66,6 +66,13 @@ def form_in(html: str, action: str, decision: str | None = None) -> list[tuple[s
     return list(found[0].fields)
 
 
+def forms_in(html: str, action: str) -> list[list[tuple[str, str]]]:
+    """What each form with this action sends, without its buttons."""
+    forms = _Forms()
+    forms.feed(html)
+    return [one.fields for one in forms.forms.get(action, ())]
+
+
 def buttons_in(html: str, action: str) -> list[tuple[str, str]]:
     """Name and value of the buttons of all forms with this action."""
     forms = _Forms()

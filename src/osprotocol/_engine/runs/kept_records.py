@@ -15,7 +15,7 @@ from osprotocol._runtime.replay.finished_cleanups import finished_cleanups
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Recorded
-from osprotocol._runtime.replay.retry_plan import plan_after_interruption, plan_retry
+from osprotocol._runtime.replay.retry_plan import RetryPlan, plan_after_interruption, plan_retry
 from osprotocol._runtime.replay.saga_blocks import block_of, is_in_rollback
 from osprotocol._runtime.stored.events import CANCEL, LATE, POSTPONED, STOPPED_TURN
 from osprotocol._runtime.stored.markers import announces_checkpoints
@@ -39,9 +39,7 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
     if not state.is_final:
         raise InvalidTransitionError(state.id, "retry", state.status.value)
     cleanup = _Cleanup(state, events)
-    history = read_journal(cleanup.other_events())
-    causes = _causes_of_end(state, history)
-    plan = plan_after_interruption(history) if causes is None else plan_retry(history, causes)
+    history, plan = _plan(state, cleanup)
     if (obstacle := rollbacks.obstacle_to_retry(transaction, history, plan)) is not None:
         raise InvalidTransitionError(state.id, "retry", state.status.value, obstacle)
     if cleanup.has_run:
@@ -53,6 +51,34 @@ def kept_for_retry(transaction: Transaction, state: RunState, events: list[Event
     history.put_in_doubt(plan.cut_off)
     history.set_aside_unfinished()
     return history
+
+
+def plan_for_retry(state: RunState, events: list[Event]) -> tuple[History, RetryPlan]:
+    """Return the history from which a run's retry begins, and its plan. This does not check that a retry is allowed."""
+    return _plan(state, _Cleanup(state, events))
+
+
+def _plan(state: RunState, cleanup: _Cleanup) -> tuple[History, RetryPlan]:
+    history = read_journal(cleanup.other_events())
+    causes = _causes_of_end(state, history)
+    return history, plan_after_interruption(history) if causes is None else plan_retry(history, causes)
+
+
+def may_reject_retry(transaction: Transaction, state: RunState) -> bool:
+    """Return whether `kept_for_retry` or `check_children` could reject an ended run, without reading its journal.
+
+    They reject only because of a saga, the cleanup after a cancel, or a child run that is unfinished, cancelled or
+    continued. A retry or fork may have inherited the records of its source's children, so those count too.
+    """
+    if state.status is RunStatus.CANCELLED or state.cancel != "none":
+        return True
+    run: RunState | None = state
+    while run is not None:
+        [(highest_format, notable_children)] = transaction.rows("family_summary", run.key)
+        if highest_format >= SAGAS or notable_children:
+            return True
+        run = None if run.origin is None else transaction.find(decode(run.origin)["runId"])
+    return False
 
 
 class _Cleanup:
@@ -187,9 +213,9 @@ def _with_ends_of_sagas(history: History, step: int) -> int:
 
 def _check_no_saga_is_open(kept: list[Event], after_step: str) -> None:
     """Reject a fork that would keep work that its source undoes, or could undo work that its source keeps."""
-    for position, block in read_journal(kept).saga_blocks().items():
+    for block in read_journal(kept).saga_blocks().values():
         if block.is_open:
-            problem = f"ended while the saga at position {position} was open, and a fork cannot keep a part of a saga"
+            problem = "ended while a saga was open, and a fork cannot keep a part of a saga"
             advice = f"name a step outside it, or none to begin anew, but check first: {_prices.FORK}"
             raise InvalidOptionError("after_step", f"{after_step!r} {problem}; {advice}")
 

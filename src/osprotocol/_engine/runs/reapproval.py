@@ -187,7 +187,7 @@ def _check_sagas_stay_whole(copied: RunState, run: RunState, history: History, d
         keeps_undo = record.last.type == saga_records.UNDO_REGISTERED and position not in leaving
         if loses_rollback or (keeps_undo and block in reopened):
             advice = (
-                f"the saga at position {block} of run {run.id} has ended, and rests on a decision that would have to "
+                f"a saga of run {run.id} has ended, and rests on a decision that would have to "
                 f"be made again; fork from a step before that saga, but check first: {_prices.FORK}"
             )
             raise InvalidTransitionError(copied.id, "be repeated", copied.status.value, advice)

@@ -6,7 +6,13 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs import admission, chapters, reapproval, rollbacks
 from osprotocol._engine.runs.inheritance import inherit
-from osprotocol._engine.runs.kept_records import check_children, kept_for_fork, kept_for_retry, last_kept
+from osprotocol._engine.runs.kept_records import (
+    check_children,
+    kept_for_fork,
+    kept_for_retry,
+    last_kept,
+    may_reject_retry,
+)
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._lifecycle.policy import with_starters, with_timeout_of
@@ -18,7 +24,7 @@ from osprotocol._runtime.replay.reader import read_journal
 from osprotocol._runtime.replay.records import Previous
 from osprotocol._store import decisions, message_scope
 from osprotocol._store.reader import last_successor
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
@@ -96,11 +102,37 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> RunState:
     return transaction.state(start.key)
 
 
+def check(transaction: Transaction, key: int, new: NewRun) -> None:
+    """Raise what `retry_or_fork` would raise, in a transaction that keeps nothing.
+
+    A long journal is read only if it could hold a reason to reject. A fork from the beginning keeps nothing of it.
+    """
+    state = transaction.state(key)
+    if new.kind == "fork":
+        needs_journal = new.after_step is not None
+    else:
+        is_short = state.length <= SHORT_JOURNAL_EVENTS
+        needs_journal = is_short or state.successor is not None or may_reject_retry(transaction, state)
+    if not needs_journal:
+        _continue(transaction, key, new)
+        return
+    source = _take_source(transaction, key, new)
+    if source.repeats:
+        review = reapproval.Review(transaction, reapproval.judge_for(transaction, new.by, new.who))
+        review.drop_decisions(source.state, source.kept)
+
+
+def _continue(transaction: Transaction, key: int, new: NewRun) -> RunState:
+    """Check that the state and the ancestors of a run allow a successor, record it, and return the run's state."""
+    state = _set_successor(transaction, key, new)
+    rollbacks.check_ancestors(transaction, state, new.kind)
+    return state
+
+
 def _take_source(transaction: Transaction, key: int, new: NewRun) -> _Source:
     """Check that a run can be continued, record its successor, and read what that keeps."""
     was_continued = transaction.state(key).successor is not None
-    state = _set_successor(transaction, key, new)
-    rollbacks.check_ancestors(transaction, state, new.kind)
+    state = _continue(transaction, key, new)
     if new.kind == "fork":
         events = transaction.journal(key)
         last = last_kept(events, new.after_step)

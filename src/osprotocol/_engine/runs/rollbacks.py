@@ -31,7 +31,7 @@ def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPla
     """Return why there is no retry, and what to do, if an undo was skipped here or in a child run that would repeat."""
     if (problem := _missing_undo(history)) is not None:
         return f"it {problem}; {_UNDO_BY_HAND}"
-    for run in _families_of(transaction, _newest_runs(transaction, _children_to_repeat(history, plan))):
+    for run in _families_of(transaction, _newest_runs(transaction, children_to_repeat(history, plan))):
         if run.format < SAGAS or not run.is_final:
             continue
         if (problem := _missing_undo(read_journal(transaction.journal(run.key)))) is not None:
@@ -40,17 +40,18 @@ def obstacle_to_retry(transaction: Transaction, history: History, plan: RetryPla
 
 
 def _missing_undo(history: History) -> str | None:
-    for position, block in history.saga_blocks().items():
+    for block in history.saga_blocks().values():
         if block.is_open:
-            return f"has ended before the saga at position {position} was rolled back"
+            return "has ended before a saga was rolled back"
         if block.skipped:
-            return f"has skipped the undo {block.skipped[0]} of the saga at position {position}"
+            return f"has skipped the undo {block.skipped[0]} of a saga"
         if block.has_skipped_wait:
-            return f"has rolled back the saga at position {position} before all of its work had ended"
+            return "has rolled back a saga before all of its work had ended"
     return None
 
 
-def _children_to_repeat(history: History, plan: RetryPlan) -> Iterator[Recorded]:
+def children_to_repeat(history: History, plan: RetryPlan) -> Iterator[Recorded]:
+    """Yield the records of the child runs whose outcomes a retry does not keep."""
     forgotten = set(plan.forgotten)
     for record in (*history.recorded.values(), *history.reusable):
         if record.kind == "child" and (record.completed is None or record.position in forgotten):

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import statistics
+from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator
+from itertools import accumulate
 from typing import NamedTuple
 
 from osprotocol._foundation.clock import US_PER_MS
@@ -50,6 +52,16 @@ def median_ms(lengths_us: Iterable[int]) -> int | None:
     """Return the median of some durations; None without any."""
     lengths = list(lengths_us)
     return round(statistics.median(lengths) / US_PER_MS) if lengths else None
+
+
+def median_ms_of(runs: Iterable[Ended]) -> int | None:
+    """Return the median duration of the runs that a sample stands for; None without any."""
+    ordered = sorted(runs, key=lambda run: run.length_us)
+    if not ordered:
+        return None
+    totals = list(accumulate(run.weight for run in ordered))
+    half = totals[-1] / 2
+    return median_ms(ordered[find(totals, half)].length_us for find in (bisect_left, bisect_right))
 
 
 def count_of(runs: Iterable[Ended], status: str) -> int:

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable
 from typing import Any, NamedTuple
 
-from osprotocol._foundation.clock import US_PER_S, to_datetime
+from osprotocol._foundation.clock import US_PER_MS, US_PER_S, to_datetime
 from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader import Need
@@ -26,10 +26,11 @@ def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> 
         found = reader.rows(query, arguments)
         return found if workflows is None else [(name, *columns) for name, *columns in found if name in workflows]
 
-    queries: list[tuple[Any, ...]] = [("count_runs",), ("newest_waits", _NEWEST), ("newest_lengths", _NEWEST)]
+    queries: list[tuple[Any, ...]] = [("count_runs",), ("newest_answers", _NEWEST), ("newest_lengths", _NEWEST)]
     queries.append(("count_requests" if workflows is None else "count_requests_by_workflow", now + _HOUR_US))
     queries.append(("count_failed" if workflows is None else "count_failed_by_workflow", now - 24 * _HOUR_US))
-    counts, waits, lengths, requests, failures = reader.map(lambda one: rows(*one), queries)
+    counts, answers, lengths, requests, failures = reader.map(lambda one: rows(*one), queries)
+    waits = _waits_ms(answers)
     if workflows is None:  # without looking up the run of each
         [(waiting, oldest, expiring)], [(failed,)] = requests, failures
     else:
@@ -53,11 +54,16 @@ def count_workflow(reader: Reader, workflow: str) -> WorkflowStatistics | None:
     """Return what `count` has about one workflow; None if it has no runs."""
     needs: list[Need] = [
         ("count_runs_of_workflow", (workflow, workflow)),
-        ("newest_waits", (_NEWEST,)),
+        ("newest_answers", (_NEWEST,)),
         ("newest_lengths", (_NEWEST,)),
     ]
-    counts, waits, lengths = reader.map(lambda need: reader.rows(*need), needs)
-    return next(iter(_by_workflow(counts, waits, lengths)), None)
+    counts, answers, lengths = reader.map(lambda need: reader.rows(*need), needs)
+    return next(iter(_by_workflow(counts, _waits_ms(answers), lengths)), None)
+
+
+def _waits_ms(answers: list[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
+    """Return the workflow of each answered request, and how long the request was open."""
+    return [(workflow, (closed_at - opened_at) // US_PER_MS) for workflow, opened_at, closed_at in answers]
 
 
 def _median(rows: list[tuple[Any, ...]], workflow: str | None = None) -> int | None:

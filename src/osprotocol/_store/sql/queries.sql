@@ -212,6 +212,12 @@ WHERE (SELECT chapter FROM runs WHERE key = above.parent) > 1;
 WITH RECURSIVE family (key) AS (SELECT CAST(?1 AS bigint) UNION ALL SELECT r.key FROM runs r JOIN family f ON r.parent = f.key)
 SELECT key, id, ended_at FROM runs WHERE key IN (SELECT key FROM family);
 
+-- The highest format in a run's family, and how many of its descendants are unfinished, cancelled or continued.
+-- name: family_summary
+WITH RECURSIVE family (key) AS (SELECT CAST(?1 AS bigint) UNION ALL SELECT r.key FROM runs r JOIN family f ON r.parent = f.key)
+SELECT max(format), count(*) FILTER (WHERE key <> ?1 AND (ended_at IS NULL OR status = 'cancelled' OR successor IS NOT NULL))
+FROM runs WHERE key IN (SELECT key FROM family);
+
 -- The records of `ctx.start`: see START_STEP.
 -- name: starts_by
 SELECT value FROM journal WHERE run = ? AND type = 'step.started' AND substr(name, 1, 6) = 'start ';
@@ -304,8 +310,8 @@ SELECT type, name FROM journal WHERE run = (SELECT key FROM runs WHERE id = ?) A
 -- name: owned_workflows
 SELECT (SELECT id FROM workers WHERE key = r.owner), r.workflow FROM runs r WHERE r.owner IS NOT NULL;
 
--- name: newest_waits
-SELECT r.workflow, (q.closed_at - q.opened_at) / 1000 FROM requests q JOIN runs r ON r.key = q.run
+-- name: newest_answers
+SELECT r.workflow, q.opened_at, q.closed_at FROM requests q JOIN runs r ON r.key = q.run
 WHERE q.kind <> 'message' AND q.closed_at IS NOT NULL
 AND q.status IN ('approved', 'rejected', 'answered') ORDER BY q.key DESC LIMIT ?;
 

@@ -11,6 +11,7 @@ from osprotocol._client.bulk import ACTION_BY_COMMAND, PAUSING, Selector, reject
 from osprotocol._client.engine_access import engine_of
 from osprotocol._foundation.ids import RUN_ID_CHARACTERS, id_ending, typed_id
 from osprotocol._lifecycle import commands as c
+from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol.cli.commands.requests import By, Reason
 from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended
 from osprotocol.cli.exits import CommandError, ExitCode, exit_code_for
@@ -177,6 +178,7 @@ async def _retry_one(session: Session, run: str, target: str | None, *, again: b
     async with session.connect() as client:
         old = await client.get(run)
         snapshot = (await old.retry(again=again, by=by)).snapshot
+        sagas = await saga_clause(old, snapshot.id)
     if not session.is_remote and (snapshot.stuck or "").startswith(_NO_WORKER):
         osp = session.command_prefix
         advice = f"start one with: {osp} worker TARGET  (or execute it here: {osp} retry {old.id} --run TARGET)"
@@ -184,6 +186,8 @@ async def _retry_one(session: Session, run: str, target: str | None, *, again: b
     else:
         obstacle = snapshot.stuck or ""
     _write_new_run(session, snapshot, f"retry of {old.id}", obstacle)
+    if sagas and not session.json:
+        say(sagas)
     return ExitCode.SUCCESS
 
 

@@ -6,6 +6,7 @@ from typing import Any
 
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._foundation.platform import system
+from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol.cli.commands.run import find_target
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.foreground import Foreground, last_log_number
@@ -35,11 +36,14 @@ async def retry_here(session: Session, run_id: str, target: str, *, again: bool,
 
     async def begin(client: Client) -> Execution[Any]:
         if unfinished is not None:
-            execution = await client.get(unfinished, workflow)
+            execution, sagas = await client.get(unfinished, workflow), ""
         else:
-            execution = await (await client.get(old.id, workflow)).retry(again=again, by=by)
+            source = await client.get(old.id, workflow)
+            execution = await source.retry(again=again, by=by)
+            sagas = await saga_clause(source, execution.id)
         if not session.json:
-            say(f"{'started' if unfinished is None else 'continuing'} run {execution.id}, a retry of {old.id}")
+            verb = "started" if unfinished is None else "continuing"
+            say(f"{verb} run {execution.id}, a retry of {old.id}" + (f"; {sagas}" if sagas else ""))
         return execution
 
     queues = frozenset((DEFAULT_QUEUE, old.queue or workflow.queue))

@@ -12,6 +12,7 @@ from typing import Any
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._terminal.display import Bar, Display, Lines, can_show_bar
 from osprotocol._terminal.hints import Hints, had_ended
+from osprotocol._terminal.repeated_sagas import saga_clause
 from osprotocol._terminal.text import real_now
 from osprotocol._text.status import is_pause
 from osprotocol.cli.exits import ExitCode
@@ -161,7 +162,7 @@ class Foreground:
                 write(to_json(execution.snapshot))
             return detached.exit_code
         if status is RunStatus.FAILED and not self._is_silent:
-            hint = follower.hints.failure(execution.snapshot)
+            hint = follower.hints.failure(execution.snapshot, await saga_clause(execution))
             if self.session.interactive:
                 last_words.callback(say, hint)
             else:

@@ -1,4 +1,7 @@
-"""The control actions that a run's state allows, and the wording of their results. Pure."""
+"""The control actions that a run's state suggests, and the wording of their results. Pure.
+
+`offers.py` asks the engine which of them it would accept.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,19 @@ def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
     if run.retrying is not None:
         return ("pause", "retry-now", "cancel")
     return ("resume", "cancel") if is_paused(run) else ("pause", "cancel")
+
+
+def page_actions(run: RunSnapshot) -> tuple[Action, ...]:
+    """As `available_actions`, for a run's own page. That can also move a run whose cancel is under way, or force it."""
+    if run.status.is_final:
+        return available_actions(run)
+    is_suitable: dict[Action, bool] = {
+        "retry-now": run.retrying is not None,
+        "resume": is_paused(run),
+        "pause": not (is_paused(run) or run.cancelling),
+        "cancel": True,
+    }
+    return tuple(action for action, suits in is_suitable.items() if suits)
 
 
 def actions_on(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:

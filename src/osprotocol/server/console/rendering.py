@@ -41,7 +41,6 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server import eligibility
 from osprotocol.server.auth.authenticator import authenticator_of, csrf_token
 from osprotocol.server.auth.permissions import Permission, Principal, sees_redacted
-from osprotocol.server.console.actions import available_actions
 from osprotocol.server.console.error_pages import error_page_of
 from osprotocol.server.console.routing import linker
 from osprotocol.server.console.static_files import static_url
@@ -67,7 +66,6 @@ NOTICES = {
     "resumed": "Resumed.",
     "cancelled": "Cancelled.",
     "cancelling": "Cancelling. Its cleanup is running.",
-    "retried": "This is the new run. It keeps the completed steps of the old run.",
     "woken": "The next try begins as soon as a worker is free.",
     "forked": "This is the new run. It keeps the steps that you chose.",
     "started": "Started.",
@@ -162,7 +160,6 @@ environment.globals.update(
     limit_reason_words=limit_reason_words,
     next_try_of=next_try_of,
     try_waits_for_limit=try_waits_for_limit,
-    available_actions=available_actions,
     sentence_of=sentence_of,
     nav=NAVIGATION,
     version=osprotocol.__version__,

@@ -49,6 +49,17 @@ def test_the_items_of_a_map_are_one_group() -> None:
     assert [len(entry.bars) if isinstance(entry, Group) else entry.key for entry in found] == [8, "3", 8]
 
 
+@pytest.mark.parametrize(
+    ("pattern", "caption"),
+    [("2.{}.1", "item [5]"), ("1.1.2.{}.1", "item [5]"), ("{}", "call 6"), ("2.1.{}", "call 6")],
+    ids=["map", "map in a saga", "loop", "loop in a branch"],
+)
+def test_a_member_without_a_title_is_named_by_its_item_or_call(pattern: str, caption: str) -> None:
+    """Never by its position."""
+    bars = [bar(pattern.format(number)) for number in range(1, 7)]
+    assert one(entries(bars, ViewOptions(group=bars[0].key))).captions()[-1] == caption
+
+
 def test_what_failed_or_waits_stays_in_sight() -> None:
     """First what needs somebody, then what a later attempt has done again."""
     bars = [bar(str(number)) for number in range(1, 100)]

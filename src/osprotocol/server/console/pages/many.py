@@ -25,6 +25,7 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.auth.scoped_engine import ScopedEngine
 from osprotocol.server.console.actions import ACTIONS, Action, available_actions, rejection_text, result_word
+from osprotocol.server.console.offers import offers_for
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.selection import FIELDS, selected, settled, written
@@ -81,11 +82,13 @@ class _Question(NamedTuple):
     Attributes:
         known: marked runs that were retried before, and so are not among those `found`.
         left: to how many marked runs the action does not apply.
+        rejected: some runs for which the engine would reject the action, each with the reason.
     """
 
     found: Found
     known: Sequence[RunSnapshot] = ()
     left: int = 0
+    rejected: Sequence[tuple[RunSnapshot, str]] = ()
 
 
 def _order(form: FormData, moment: datetime) -> Order:
@@ -116,7 +119,7 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
 
     if not form.get("confirmed"):
         if chosen is None:
-            question = await _question_about_marked(engine, marked, order.action)
+            question = await _question_about_marked(here, marked, order.action)
         else:
             question = await _question_about_matching(here, chosen, order.action)
         if question is not None:
@@ -136,13 +139,15 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
 async def _question_about_matching(here: ScopedState, chosen: Filter, action: Action) -> _Question | None:
     if action not in _ASKED:
         return None
-    found = await _count(here, chosen, action)
-    return _Question(found) if found.number else None
+    question = await _count(here, chosen, action)
+    return question if question.found.number else None
 
 
-async def _question_about_marked(engine: ScopedEngine, marked: list[str], action: Action) -> _Question | None:
-    able = [run for run in (await engine.snapshots(marked)).values() if action in available_actions(run)]
-    if action not in _ASKED or not able:
+async def _question_about_marked(here: ScopedState, marked: list[str], action: Action) -> _Question | None:
+    if action not in _ASKED:
+        return None
+    able, rejected = await _sorted_out(here, list((await here.scoped.snapshots(marked)).values()), action)
+    if not able:
         return None
     known = []
     if action == "retry":
@@ -150,7 +155,17 @@ async def _question_about_marked(engine: ScopedEngine, marked: list[str], action
         if len(able) == 1 and not known:
             return None  # the first retry of a single run needs no confirmation
     fresh = [run for run in able if run not in known]
-    return _Question(Found(fresh, len(fresh)), known, left=len(marked) - len(able))
+    return _Question(Found(fresh, len(fresh)), known, left=len(marked) - len(able), rejected=rejected[:_NAMED])
+
+
+async def _sorted_out(
+    here: ScopedState, runs: Sequence[RunSnapshot], action: Action
+) -> tuple[list[RunSnapshot], list[tuple[RunSnapshot, str]]]:
+    """Return the runs for which the engine would accept an action, and those for which it has a reason not to."""
+    offers = await offers_for(here, runs)
+    able = [run for run in runs if action in offers[run.id].actions]
+    reasons = ((run, offers[run.id].obstacle_by_action.get(action)) for run in runs)
+    return able, [(run, reason) for run, reason in reasons if reason is not None]
 
 
 async def _show_outcomes(
@@ -183,15 +198,19 @@ async def _portion(
     return [run for run in runs if action in available_actions(run)], following
 
 
-async def _count(here: ScopedState, chosen: Filter, action: Action) -> Found:
-    named, number, cursor = list[RunSnapshot](), 0, None
+async def _count(here: ScopedState, chosen: Filter, action: Action) -> _Question:
+    named: list[RunSnapshot] = []
+    rejected: list[tuple[RunSnapshot, str]] = []
+    number, cursor = 0, None
     for _ in range(_PAGES_COUNTED):
         runs, cursor = await _portion(here, chosen, action, cursor)
-        named += runs[: _NAMED - len(named)]
-        number += len(runs)
+        able, unable = await _sorted_out(here, runs, action)
+        named += able[: _NAMED - len(named)]
+        rejected += unable
+        number += len(able)
         if cursor is None:
             break
-    return Found(named, number, cursor is not None)
+    return _Question(Found(named, number, cursor is not None), left=len(rejected), rejected=rejected[:_NAMED])
 
 
 def _ids(form: FormData, name: str) -> list[str]:

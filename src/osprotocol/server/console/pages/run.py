@@ -10,13 +10,15 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
 from osprotocol._text.outlines import count_activities
+from osprotocol._text.retries import after_retry, before_retry
 from osprotocol._values.json import decode
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow, sees_redacted
-from osprotocol.server.console.actions import is_paused, rejection_text
+from osprotocol.server.console.actions import available_actions, is_paused, rejection_text
+from osprotocol.server.console.offers import Offer, offer_for_page, previews_of
 from osprotocol.server.console.pages.run_logs import log_text, whole_log
 from osprotocol.server.console.pages.run_tabs import EVENTS_PER_PAGE, TABS, data_of, history_for, tab_variables
 from osprotocol.server.console.rendering import Given, notice_of, now, render
@@ -60,6 +62,7 @@ async def _page(
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history else "timeline"
     mine = await answerable(here, open_requests)
+    offer = await offer_for_page(here, run)
     child_counts, has_uncounted_children = await _count_children(here, run, timeline)
     return await render(
         request,
@@ -85,7 +88,8 @@ async def _page(
         chapter_began=timeline.created_at,
         chapter_page=(run.chapter_event - 1) // EVENTS_PER_PAGE + 1,
         is_paused=is_paused(run),
-        has_incomplete_saga=timeline.has_incomplete_saga,
+        offer=offer,
+        saga_note=await _saga_note(here, run, offer),
         may_steer=here.who.may(Permission.STEER),
         can_start=here.who.may(Permission.START) and run.workflow in here.engine._catalog().names,
         answerable=mine,
@@ -96,9 +100,22 @@ async def _page(
         address=here.address,
         problem=None if problem is None else rejection_text(problem.code, str(problem), run.id),
         values=Given(values or {}),
-        notice=notice_of(request.query_params.get("done", ""), run),
+        notice=await _notice(here, run, request.query_params.get("done", "")),
         **await tab_variables(tab, request, here, run, timeline),
     )
+
+
+async def _saga_note(here: ScopedState, run: RunSnapshot, offer: Offer) -> str:
+    """Return what a retry will do with the sagas that have rolled back, if the run can be retried."""
+    can_be_retried = "retry" in available_actions(run) and "retry" not in offer.obstacle_by_action
+    return before_retry(await previews_of(here).repeated_sagas(run.id)) if can_be_retried else ""
+
+
+async def _notice(here: ScopedState, run: RunSnapshot, done: str) -> str | None:
+    """Return what the page says about the action that led to it."""
+    if done == "retried" and run.origin is not None and run.origin.kind == "retry":
+        return after_retry(await previews_of(here).repeated_sagas(run.origin.run_id, run.id))
+    return notice_of(done, run)
 
 
 async def _timeline(request: Request, here: ScopedState, run: RunSnapshot) -> Timeline:

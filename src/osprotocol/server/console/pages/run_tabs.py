@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from fastapi import Request
 
+from osprotocol._engine.runs.previews import FOR_ONE_RUN, Fork
 from osprotocol._engine.views.checkpoints import ShownCheckpoint
 from osprotocol._foundation import limits
 from osprotocol._text.excerpts import items_in
@@ -16,6 +17,7 @@ from osprotocol.protocol.events import Event
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.permissions import Permission, Principal
+from osprotocol.server.console.offers import previews_of
 from osprotocol.server.console.pages.run_logs import LINES_PER_PAGE, LogPage, log_page
 from osprotocol.server.console.rendering import now
 from osprotocol.server.console.routing import number_in
@@ -119,6 +121,7 @@ async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timel
         "is_chosen": chosen is not None,
         "checkpoint": await _checkpoint_of(here, run, timeline, selected),
         "detail": None if selected is None else await _detail(here, run, selected, is_cause=selected is cause),
+        "fork_point": await _fork_point(here, run, selected),
     }
 
 
@@ -150,12 +153,39 @@ async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bo
         detail["failed_items"] = items_in(data.get("details"))
     elif bar.outcome == "completed" and "result" in data:
         detail["result"], detail["large"] = data["result"], events[-1].large
-    # A fork inherits the outcomes up to its fork point, failures too; a retry repeats what ended the run.
-    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and bar.is_lasting
     detail["is_cause"] = is_cause
-    detail["can_fork"] = is_finished and bar.position is not None and bar.kind != "attention"
     detail["can_retry"] = not is_cause and bar.outcome in ("failed", "cancelled") and ended_by(run, bar.position)
     return detail
+
+
+class ForkPoint(NamedTuple):
+    """Whether a new run can start after an operation.
+
+    Attributes:
+        after_step: the name or key that the engine accepts for it; "" if there is none.
+        obstacle: why there is none, if the operation has finished.
+    """
+
+    after_step: str = ""
+    obstacle: str = ""
+
+
+async def _fork_point(here: ScopedState, run: RunSnapshot, bar: Bar | None) -> ForkPoint:
+    """Ask the engine about a fork after a bar. People read the result in the audit log, so a name is preferred."""
+    if bar is None or bar.position is None or not here.who.may(Permission.STEER):
+        return ForkPoint()
+    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and bar.is_lasting
+    if not is_finished or bar.kind == "attention":
+        return ForkPoint()
+    # While the run continues, another step of that name may complete before the click.
+    has_stable_name = run.status.is_final and bar.kind in ("step", "child")
+    references = [bar.name, bar.position] if has_stable_name else [bar.position]
+    forks = {reference: Fork(here.who.name, reference) for reference in references}
+    obstacles, unchecked = (await previews_of(here).verdicts({run.id: forks}, FOR_ONE_RUN))[run.id]
+    if bar.position in obstacles:
+        return ForkPoint(obstacle=obstacles[bar.position].replace(repr(bar.position), "it"))
+    is_name_accepted = has_stable_name and bar.name not in obstacles and not unchecked
+    return ForkPoint(bar.name if is_name_accepted else bar.position)
 
 
 def data_of(events: list[Event]) -> dict[str, Any]:

@@ -17,6 +17,7 @@ from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolE
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.actions import actions_on
+from osprotocol.server.console.offers import offers_for
 from osprotocol.server.console.rendering import Given, now, render
 from osprotocol.server.console.routing import check_filters, linker, page_router
 from osprotocol.server.console.selection import FIELDS, PERIODS, TIMES, selected, without, written
@@ -77,6 +78,7 @@ async def runs_page(request: Request, here: Here, who: Annotated[Principal, allo
         workflows=sorted(set(here.engine._catalog().names) | {one.workflow for one in statistics.workflows}),
         periods={name: period.words for name, period in PERIODS.items()},
         actions=actions_on(chosen.status),
+        offers=await offers_for(here, page.items) if who.may(Permission.STEER) else {},
         may_steer=who.may(Permission.STEER),
         may_start=who.may(Permission.START),
         paged="cursor" in query,

@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
+from osprotocol._engine.views.period_medians import runs_in
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter
 from osprotocol.errors._wording import cause_in
@@ -19,12 +20,13 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server import eligibility
 from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.console.offers import offers_for
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
 from osprotocol.server.console.summaries.overview import Overview, sentences
-from osprotocol.server.state import Here
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -42,6 +44,7 @@ class Reason:
     Attributes:
         matching: the address of exactly these runs.
         titles: some of them, the last ones, for the question before they are retried.
+        rejected: how many of those the engine would not retry.
     """
 
     failure: Failure
@@ -49,6 +52,7 @@ class Reason:
     when: Chart
     matching: str
     titles: Sequence[RunSnapshot] = ()
+    rejected: int = 0
 
 
 @router.get("/")
@@ -67,9 +71,9 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     chosen = Filter(ended_after=moment - period.length)
     failures = await here.engine.failures(chosen, period.columns // 2)
     histogram = await here.engine.histogram(chosen, period.columns)
-    ended = sum(one.completed + one.failed + one.cancelled for one in histogram.columns)
     failed = sum(one.failed for one in histogram.columns)
     statistics = await here.client.statistics()
+    answers = await here.services.diagnostics.answers_since(moment - period.length)
     incidents, queues, workers = await here.scoped.incidents()
     asked, asked_more = await eligibility.oldest(here, None)
     mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
@@ -78,7 +82,7 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         incidents=incidents,
         queues=queues,
         period=period.words,
-        ended=ended,
+        ended=runs_in(histogram),
         failed=failed,
         same_cause=failures.items[0].runs if failures.items else 0,
         open_requests=len(asked),
@@ -88,15 +92,14 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         working=statistics.runs.get(RunStatus.IN_PROGRESS, 0),
     )
     may_steer = who.may(Permission.STEER)
-    examples = [run for one in failures.items[:_REASONS] if may_steer and one.runs > 1 for run in one.run_ids]
-    run_by_id = await here.scoped.snapshots(examples)
-    reasons = [_reason(one, failures, run_by_id) for one in failures.items[:_REASONS]]
+    reasons = await _reasons(here, failures)
     return await render(
         request,
         "today.html",
         overview=overview,
         sentences=sentences(overview, moment),
-        statistics=statistics,
+        median_duration=await here.services.diagnostics.median_duration(histogram, who.workflows),
+        median_wait=answers.median(who.workflows),
         choice=choice,
         choices=[(one, PERIODS[one].words) for one in _CHOICES],
         picture=chart(columns_of(histogram, _address)),
@@ -113,7 +116,17 @@ def _address(start: datetime, end: datetime) -> str:
     return f"/runs?{urlencode({'endedAfter': written(start), 'endedBefore': written(end)})}"
 
 
-def _reason(failure: Failure, failures: Failures, run_by_id: dict[str, RunSnapshot]) -> Reason:
+async def _reasons(here: ScopedState, failures: Failures) -> list[Reason]:
+    """Return the most frequent reasons. Whoever may retry also gets their last runs, and what prevents a retry."""
+    shown = failures.items[:_REASONS]
+    examples = [run_id for failure in shown for run_id in failure.run_ids] if here.who.may(Permission.STEER) else []
+    run_by_id = await here.scoped.snapshots(examples)
+    offers = await offers_for(here, list(run_by_id.values()))
+    rejected = {run_id for run_id, offer in offers.items() if "retry" not in offer.actions}
+    return [_reason(failure, failures, run_by_id, rejected) for failure in shown]
+
+
+def _reason(failure: Failure, failures: Failures, run_by_id: dict[str, RunSnapshot], rejected: set[str]) -> Reason:
     columns = [Column(failures.start, "", {"failed": number}) for number in failure.columns]
     bounds = {"endedAfter": written(failures.start), "endedBefore": written(failures.end)}
     return Reason(
@@ -122,4 +135,5 @@ def _reason(failure: Failure, failures: Failures, run_by_id: dict[str, RunSnapsh
         chart(columns, _SPARK_PX),
         urlencode({"failure": failure.id, **bounds}),
         [run_by_id[one] for one in failure.run_ids if one in run_by_id],
+        len(rejected.intersection(failure.run_ids)),
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Annotated, Any
 from urllib.parse import quote, urlencode
@@ -13,6 +13,7 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._definition.parameters import named_by_shape
+from osprotocol._engine.views.period_medians import Median, runs_in
 from osprotocol._foundation.ids import Ids
 from osprotocol._values.parsing import parse
 from osprotocol.engine import Filter
@@ -62,6 +63,8 @@ class Line:
         days: when its runs ended; None if none has ended in these days.
         ended: how many did.
         failed: how many of them failed.
+        duration: their median duration.
+        wait: the median time until people answered its requests in these days.
     """
 
     name: str
@@ -70,6 +73,8 @@ class Line:
     days: Chart | None = None
     ended: int = 0
     failed: int = 0
+    duration: Median | None = None
+    wait: Median | None = None
 
 
 async def _counts(here: ScopedState) -> dict[str, WorkflowStatistics]:
@@ -88,15 +93,18 @@ async def workflows_page(http: HttpRequest, here: Here, who: Reader) -> HTMLResp
     ended = [name for name, one in counts.items() if any(one.runs.get(status) for status in FINAL_STATUSES)]
     found = await here.scoped.histograms([Filter(workflow=name, ended_after=start) for name in ended], _DAYS)
     histograms = dict(zip(ended, found, strict=True))
+    durations = await here.services.diagnostics.median_durations(histograms)
+    answers = await here.services.diagnostics.answers_since(start)
     lines = [_line(name, known.get(name), counts.get(name), histograms.get(name)) for name in names]
-    return await render(http, "workflows.html", lines=lines, days=_DAYS, queues=queues)
+    lines = [replace(line, duration=durations.get(line.name), wait=answers.median([line.name])) for line in lines]
+    return await render(http, "workflows.html", lines=lines, days=_DAYS, since=written(start), queues=queues)
 
 
 def _line(name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, found: Histogram | None) -> Line:
     if found is None:
         return Line(name, info, counts)
     failed = sum(one.failed for one in found.columns)
-    ended = failed + sum(one.completed + one.cancelled for one in found.columns)
+    ended = runs_in(found)
     days = chart(columns_of(found, lambda *_: ""), _DAYS_PX) if ended else None
     return Line(name, info, counts, days, ended, failed)
 

@@ -7,7 +7,6 @@ from typing import Any
 
 from osprotocol._text.excerpts import items_in
 from osprotocol._text.status import error_line
-from osprotocol.errors import _prices
 from osprotocol.errors._wording import without_run_suffix
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
@@ -27,7 +26,6 @@ class Failure:
         bar: the step or child run that failed the run; None if the workflow's own code raised.
         done: the number of completed steps, which a retry does not run again; 0 if it is unknown.
         line: where the exception was raised, if known.
-        saga_note: what a rollback means for a retry; empty without a complete one.
         items: the first failed items of a fan-out.
     """
 
@@ -35,7 +33,6 @@ class Failure:
     bar: Bar | None
     done: int
     line: CodeLine | None
-    saga_note: str = ""
     items: tuple[str, ...] = ()
 
 
@@ -66,20 +63,12 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
         bar=bar,
         done=0 if timeline.skipped else sum(map(_is_kept_step, timeline.bars)),
         line=raised_at(traceback) if isinstance(traceback, str) else None,
-        saga_note=_saga_note(timeline),
         items=tuple(items_in(run.error.details)),
     )
 
 
 def _is_kept_step(bar: Bar) -> bool:
     return bar.outcome == "completed" and bar.kind == "step" and bar.is_lasting
-
-
-def _saga_note(timeline: Timeline) -> str:
-    if timeline.has_incomplete_saga:
-        return ""
-    has_undos = any(bar.is_undo for bar in timeline.bars)
-    return f"{_prices.RETRY_SAGA.capitalize()}." if has_undos else ""
 
 
 def _error_in(data: Any, default: ErrorInfo) -> ErrorInfo:

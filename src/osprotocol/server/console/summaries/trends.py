@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
-from osprotocol._engine.views.durations import OUTCOMES, History, count_of, median_ms
+from osprotocol._engine.views.durations import OUTCOMES, History, count_of, median_ms, median_ms_of
 from osprotocol._text.format import duration
 from osprotocol.server.console.summaries.chart import Chart, Column, chart
+
+T = TypeVar("T")
+_Median = Callable[[Iterable[T]], int | None]
 
 _DAY = range(23, -1, -1)
 _DAY_BEFORE = range(47, 23, -1)
@@ -54,9 +57,11 @@ def trends_of(history: History, now: datetime, url_for: Callable[[str, datetime,
         start, end = now - timedelta(hours=ago + 1), now - timedelta(hours=ago)
         return Column(start, url_for(status, start, end), {"in-progress" if label else status: value}, label)
 
-    def timing(name: str, lengths: Mapping[int, Sequence[int]], hours: Sequence[int], height: int) -> Timing:
+    def timing(
+        name: str, samples: Mapping[int, Sequence[T]], median_of: _Median[T], hours: Sequence[int], height: int
+    ) -> Timing:
         def median(*period: int) -> int | None:
-            return median_ms(length for ago in period for length in lengths.get(ago, ()))
+            return median_of(sample for ago in period for sample in samples.get(ago, ()))
 
         medians = {ago: median(ago) for ago in hours}
         columns = [column(ago, "completed", 0 if ms is None else ms or 1, duration(ms)) for ago, ms in medians.items()]
@@ -68,7 +73,7 @@ def trends_of(history: History, now: datetime, url_for: Callable[[str, datetime,
         day, before = ([count_of(by_hour[ago], status) for ago in period] for period in (_DAY, _DAY_BEFORE))
         columns = [column(ago, status, runs) for ago, runs in zip(_DAY, day, strict=True)]
         outcomes.append((status, sum(day), sum(before), chart(columns)))
-    lengths = {ago: [one.length_us for one in runs if one.status == "completed"] for ago, runs in by_hour.items()}
-    steps = [timing(name, found, list(by_hour), _SPARK_PX) for name, found in history.steps.items()]
+    completed = {ago: [one for one in runs if one.status == "completed"] for ago, runs in by_hour.items()}
+    steps = [timing(name, found, median_ms, list(by_hour), _SPARK_PX) for name, found in history.steps.items()]
     steps.sort(key=lambda one: (-one.lost_ms, -(one.day or 0)))
-    return Trends(outcomes, timing("", lengths, _DAY, 72), steps)
+    return Trends(outcomes, timing("", completed, median_ms_of, _DAY, 72), steps)

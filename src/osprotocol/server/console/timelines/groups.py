@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from osprotocol._lifecycle.positions import host_of, parts
+from osprotocol._text.excerpts import item_text
 from osprotocol._text.outlines import count_activities
 from osprotocol.server.console.timelines.timeline import Bar
 
@@ -63,6 +65,14 @@ class Group:
         """The group's identifier in URLs."""
         return self.bars[0].key
 
+    def captions(self) -> list[str]:
+        """Return what distinguishes each shown member: its own caption, its item of a fan-out, or its call's number."""
+        if all(bar.caption for bar in self.shown):
+            return [bar.caption for bar in self.shown]
+        number_by_bar = {bar: number for number, bar in enumerate(self.bars, 1)}
+        item_by_bar = _items(self.bars)
+        return [bar.caption or item_by_bar.get(bar) or f"call {number_by_bar[bar]:,}" for bar in self.shown]
+
     @property
     def hidden(self) -> int:
         """The number of members without a row."""
@@ -106,6 +116,18 @@ def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], 
 def _branch_key(position: str | None) -> str:
     """Return the key of an operation's branch. All branches of one gather or map share a key."""
     return "" if position is None or "." not in position else ".".join(position.split(".")[:-1:2])
+
+
+def _items(bars: Sequence[Bar]) -> dict[Bar, str]:
+    """Name the item of each bar, if the bars are in different branches of one gather or map."""
+    # The branches of a host are hashes, and a saga that a later attempt repeats gets another branch.
+    if any(bar.position is None or host_of(bar.position) or bar.is_superseded or bar.is_undo for bar in bars):
+        return {}
+    branches = [parts(bar.position or "")[1::2] for bar in bars]
+    levels = [level for level in zip(*branches, strict=False) if len(set(level)) > 1]
+    if len(levels) != 1:
+        return {}
+    return {bar: item_text([branch - 1], {}) for bar, branch in zip(bars, levels[0], strict=True)}
 
 
 def _started_at(entry: Bar | Group) -> datetime:

@@ -145,13 +145,29 @@ class Bar:
 
     @property
     def caption(self) -> str:
-        """Text that distinguishes the bar from others of its name: its title, item, scalar arguments or position."""
+        """Text that distinguishes the bar from others of its name: its title, item or scalar arguments, if any."""
         if self.title or self.item:
             return self.title or self.item
         values = (self.arguments or {}).values()
         text = ", ".join(str(one) for one in values if isinstance(one, str | int | float) and not isinstance(one, bool))
-        text = text if len(text) <= _CAPTION_CHARACTERS else f"{text[: _CAPTION_CHARACTERS - 1]}…"
-        return text or self.position or ""
+        return text if len(text) <= _CAPTION_CHARACTERS else f"{text[: _CAPTION_CHARACTERS - 1]}…"
+
+    def last_failures(self, most: int, final_error: dict[str, Any] | None) -> list[FailedTry]:
+        """Return the last failed tries, without repeating a text.
+
+        Args:
+            most: how many to return.
+            final_error: the error with which the step failed, if it did. The page shows that by itself.
+        """
+        final_text = None if final_error is None else _error_text(final_error)
+        listed, previous_text = [], None
+        for failed in self.failures[-most:]:
+            if failed.error == final_text:
+                listed.append(FailedTry(failed.at, "failed"))
+            else:
+                listed.append(FailedTry(failed.at, "the same" if failed.error == previous_text else failed.error))
+            previous_text = failed.error
+        return listed
 
 
 @dataclass(slots=True)
@@ -261,11 +277,6 @@ class Timeline:
     def may_have_checkpoints(self) -> bool:
         """Whether the chapter's steps store checkpoints, or the events that were left out may say so."""
         return self.saves_checkpoints or self.skipped > 0
-
-    @property
-    def has_incomplete_saga(self) -> bool:
-        """Whether a saga has neither completed nor fully rolled back. A run that has ended so has no retry."""
-        return self._undos.has_incomplete_saga
 
     # ---------------------------------------------------------- applying events
 
@@ -441,7 +452,7 @@ class Timeline:
         if phase == "failed":
             bar.item = "".join(items_in(data.get("details")))
         if phase == "retrying":
-            bar.failures.append(FailedTry(event.at, _error_text(data)[: limits.ERROR_CHARACTERS]))
+            bar.failures.append(FailedTry(event.at, _error_text(data.get("error") or {})))
             bar.tries += 1
         if event.type in _END_EVENTS:
             bar.ended_at, bar.last_try_at = event.at, started_at
@@ -467,9 +478,8 @@ def _end_limit_wait(bar: Bar, at: datetime) -> None:
     wait.ended_at = wait.ended_at or at
 
 
-def _error_text(data: dict[str, Any]) -> str:
-    error = data.get("error") or {}
-    return f"{error.get('type', 'Error')}: {error.get('message', '')}"
+def _error_text(error: dict[str, Any]) -> str:
+    return f"{error.get('type', 'Error')}: {error.get('message', '')}"[: limits.ERROR_CHARACTERS]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,119 @@
+"""Whether an action on a run would be accepted, and what a retry would repeat. The rules themselves answer."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from osprotocol._engine.runs import retry_fork, rollbacks
+from osprotocol._engine.runs.kept_records import plan_for_retry
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import SAGAS
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.replay.history import History
+from osprotocol._runtime.replay.retry_plan import RetryPlan
+from osprotocol._runtime.replay.saga_blocks import block_of, rolled_back
+from osprotocol._store.preview import Budget, OverBudgetError, Preview
+from osprotocol._store.reader import Reader
+from osprotocol._text.retries import RepeatedSagas
+from osprotocol.engine import Acting
+from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunError, UsageError
+from osprotocol.protocol.run import RunStatus
+
+FOR_ONE_RUN = Budget(queries=2_000, events=20_000)
+FOR_EACH_OF_MANY = Budget(queries=100, events=500)
+"""A list has many rows, and refreshes itself."""
+
+
+class Fork(NamedTuple):
+    """A person's fork, which keeps the steps up to `after_step`, or none."""
+
+    by: str
+    after_step: str | None = None
+
+
+def rejection_of(
+    preview: Preview, run: RunState, command: c.Steering | Fork, who: Acting | None
+) -> OSProtocolError | None:
+    """Return the error that a command would raise now; None if it would be accepted.
+
+    Raises:
+        OverBudgetError: only the command itself can tell.
+    """
+    try:
+        match command:
+            case Fork(by, after_step):
+                retry_fork.check(preview, run.key, retry_fork.NewRun("", "fork", after_step, False, by, who))
+            case c.RetryRun(by, again):
+                retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, who))
+            case _:
+                preview.apply(run.key, command, who=who)
+    except (RunError, UsageError, CorruptDatabaseError) as error:
+        return error
+    return None
+
+
+def read_repeated_sagas(reader: Reader, now: int, run_id: str, retry_id: str | None = None) -> RepeatedSagas | None:
+    """Return the sagas that a run's retry repeats; None if the records that would tell are gone, damaged or too many.
+
+    Args:
+        reader: the snapshot to read.
+        now: the current time.
+        run_id: the failed or cancelled run.
+        retry_id: its retry, if that exists already.
+    """
+    preview = Preview(reader, now, FOR_ONE_RUN)
+    try:
+        run = preview.find(run_id)
+        if run is None:
+            return None
+        if not _may_have_sagas(preview, run):
+            return RepeatedSagas()
+        return _repeated_sagas(preview, run, None if retry_id is None else preview.find(retry_id))
+    except (CorruptDatabaseError, OverBudgetError):
+        return None
+
+
+def _may_have_sagas(preview: Preview, run: RunState) -> bool:
+    [(highest_format, _)] = preview.rows("family_summary", run.key)
+    return bool(highest_format >= SAGAS)
+
+
+def _repeated_sagas(preview: Preview, run: RunState, retry: RunState | None) -> RepeatedSagas:
+    history, plan = plan_for_retry(run, preview.journal(run.key))
+    undone = rolled_back(history.saga_blocks())
+    repeated = undone.keys() & plan.forgotten
+    children = [_repeated_sagas(preview, child, retry) for child in _retried_children(preview, history, plan, retry)]
+    keeps_own_work = any(
+        record.is_call and record.completed is not None and record.failure is None and not block_of(position, undone)
+        for position, record in history.recorded.items()
+    )
+    return RepeatedSagas(
+        own=len(repeated),
+        in_children=sum(child.total for child in children),
+        keeps_work=keeps_own_work or any(child.keeps_work for child in children),
+    )
+
+
+def _retried_children(
+    preview: Preview, history: History, plan: RetryPlan, retry: RunState | None
+) -> Iterator[RunState]:
+    """Yield the unsuccessful child runs that a retry continues. Those inside a repeated saga start anew instead."""
+    undone = rolled_back(history.saga_blocks())
+    for record in rollbacks.children_to_repeat(history, plan):
+        if record.run_id is None or block_of(record.position, undone):
+            continue
+        child = _newest_before(preview, record.run_id, retry)
+        if child is not None and child.status in (RunStatus.FAILED, RunStatus.CANCELLED):
+            yield child
+
+
+def _newest_before(preview: Preview, run_id: str, retry: RunState | None) -> RunState | None:
+    """Return the last of a run's successors, or the run itself, without the successors that came after `retry`."""
+    newest = preview.find(run_id)
+    while newest is not None and newest.successor:
+        successor = preview.find(newest.successor)
+        if successor is None or (retry is not None and successor.created_at >= retry.created_at):
+            break
+        newest = successor
+    return newest

@@ -1,0 +1,61 @@
+"""The actions that a page offers for runs: those that suit a run's state, and that the engine would accept.
+
+An action whose check would take too much reading is offered. The engine then gives its answer when it is used.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from osprotocol._client.bulk import ACTION_BY_NAME
+from osprotocol._engine.runs.previews import FOR_EACH_OF_MANY, FOR_ONE_RUN, Fork
+from osprotocol._lifecycle.commands import Steering
+from osprotocol.protocol.snapshot import RunSnapshot
+from osprotocol.server.auth.action_previews import ActionPreviews
+from osprotocol.server.auth.permissions import Permission
+from osprotocol.server.console.actions import Action, available_actions, page_actions
+from osprotocol.server.state import ScopedState
+
+
+class Offer(NamedTuple):
+    """What can be done to one run.
+
+    Attributes:
+        actions: the names of the actions that the engine would accept.
+        obstacle_by_action: why it would reject the others that suit the run's state, as a clause after "because".
+    """
+
+    actions: tuple[str, ...]
+    obstacle_by_action: Mapping[str, str]
+
+
+def previews_of(here: ScopedState) -> ActionPreviews:
+    """Return the previews for the person who is signed in."""
+    return ActionPreviews(here.unscoped.engine, here.who)
+
+
+async def offer_for_page(here: ScopedState, run: RunSnapshot) -> Offer:
+    """Return the offer of a run's own page, which can also fork."""
+    commands: dict[str, Steering | Fork] = {"fork": Fork(here.who.name), **_commands(here, page_actions(run))}
+    verdicts = await previews_of(here).verdicts({run.id: commands}, FOR_ONE_RUN)
+    return _offer(here, commands, verdicts[run.id].obstacles)
+
+
+async def offers_for(here: ScopedState, runs: Sequence[RunSnapshot]) -> dict[str, Offer]:
+    """Return the offer for each run of a list, by id."""
+    commands_by_run = {run.id: _commands(here, available_actions(run)) for run in runs}
+    asked = {run_id: commands for run_id, commands in commands_by_run.items() if commands}
+    verdicts = await previews_of(here).verdicts(asked, FOR_EACH_OF_MANY)
+    offers = {run_id: _offer(here, asked[run_id], verdict.obstacles) for run_id, verdict in verdicts.items()}
+    return dict.fromkeys(commands_by_run, Offer((), {})) | offers
+
+
+def _commands(here: ScopedState, actions: Iterable[Action]) -> dict[str, Steering]:
+    # The console asks before it retries a run for the second time, and then passes `again`.
+    return {name: ACTION_BY_NAME[name].command_with(by=here.who.name, again=True) for name in actions}
+
+
+def _offer(here: ScopedState, candidates: Iterable[str], obstacle_by_action: Mapping[str, str]) -> Offer:
+    accepted = tuple(action for action in candidates if action not in obstacle_by_action)
+    return Offer(accepted if here.who.may(Permission.STEER) else (), obstacle_by_action)
