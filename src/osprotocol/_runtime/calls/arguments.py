@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
+from inspect import Parameter
 from itertools import chain, compress, islice
 from math import isfinite
 from operator import not_
@@ -36,6 +37,7 @@ from osprotocol._values.schemas.reader import schemas_at
 from osprotocol._values.serialization.compiled_type import compiled_type
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets, secrets_of_type
+from osprotocol._values.serialization.excerpts import serialized_form
 from osprotocol.errors import InvalidValueError
 
 _PARTS = 40
@@ -44,6 +46,7 @@ _COUNT = "their number"
 _SHORTER = (512, 128, 32, 8, 0)
 """How many characters or items are left of long values: less and less, until all fit."""
 _NAME_CHARACTERS = 64
+_BY_KEYWORD = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 
 
 class Arguments:
@@ -186,7 +189,7 @@ class Arguments:
         if not found:
             return None
         values = {**shown(self.args, self.kwargs), _COUNT: len(content)}
-        return {path: _at(path, values) for path in found}
+        return {path: _at(path, values)[1] for path in found}
 
 
 def count_in(recorded: Fingerprint) -> int | None:
@@ -253,20 +256,64 @@ def unpacked(
 def shown(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
     """The arguments as JSON has them, positional ones by number; without secret types and declared secrets."""
     given = {str(name): value for name, value in _by_name(args, kwargs).items()}
-    data = {name: plain(value) for name, value in given.items()}
+    return _without_secrets(given, {name: plain(value) for name, value in given.items()})
+
+
+def _without_secrets(given: dict[str, Any], data: dict[str, Any]) -> dict[str, Any]:
     return masked(given, data) if any(map(schema_with_secrets, classes_in(given))) else data
+
+
+def serialized(args: tuple[Any, ...], kwargs: dict[str, Any], function: Callable[..., Any] | None) -> dict[str, Any]:
+    """As `shown`, but only the arguments that the user's serializers change, and as these write them."""
+    data, given = {}, _by_name(args, kwargs)
+    for slot, value in given.items():
+        is_data = kind_of(value) not in LIVE  # the type of a client or a session is not worth an import
+        form = serialized_form(value, _annotation_at(function, slot) if function and is_data else Any)
+        if form is not value:
+            data[str(slot)] = plain(form)
+    return _without_secrets({str(slot): value for slot, value in given.items()}, data)
+
+
+def _annotation_at(function: Callable[..., Any], slot: int | str) -> Any:
+    """The annotation of the parameter that takes the argument with this index or keyword."""
+    parameters = parameters_of(function)
+    if isinstance(slot, int):
+        takers = [one for one in parameters if one.kind < Parameter.VAR_POSITIONAL][slot:]
+        takers += [one for one in parameters if one.kind is Parameter.VAR_POSITIONAL]
+    else:
+        takers = [one for one in parameters if one.name == slot and one.kind in _BY_KEYWORD]
+        takers += [one for one in parameters if one.kind is Parameter.VAR_KEYWORD]
+    try:
+        return Annotations(function).resolve(takers[0].name, "an argument") if takers else Any
+    except Exception:  # noqa: BLE001 - it may import a module, and nothing else needs the type of a step's parameter
+        return Any
+
+
+def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, Any]:
+    """The same parts, each taken from the serialized form of its argument if `forms` has that.
+
+    A path ends where that form does: the keys of an encrypted dict are encrypted too.
+    """
+    found = {}
+    for path, value in parts.items():
+        reached, part = _at(path, forms)
+        found |= {reached: part} if reached else {path: value}
+    return found
+
+
+def _at(path: str, value: Any) -> tuple[str, Any]:
+    """As much of a path as a value has, up to its first list, and the part there."""
+    reached = []
+    for name in path.partition("[]")[0].split("."):
+        if not isinstance(value, dict) or name not in value:
+            break  # a key with a dot in it, or one that a serializer has replaced
+        reached.append(name)
+        value = value[name]
+    return ".".join(reached), value
 
 
 def _by_name(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:
     return {**dict(enumerate(args)), **kwargs}
-
-
-def _at(path: str, value: Any) -> Any:
-    for name in path.partition("[]")[0].split("."):
-        if not isinstance(value, dict) or name not in value:
-            break  # a key with a dot in it
-        value = value[name]
-    return value
 
 
 def _names_of(function: Callable[..., Any]) -> tuple[str, ...]:
@@ -295,9 +342,9 @@ def titled(title: Title, function: Callable[..., Any], args: tuple[Any, ...], kw
 
 
 def excerpt(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """The arguments of a call for people, by name: without secrets, and at most ARGUMENTS_BYTES as JSON."""
-    most = limits.ARGUMENTS_BYTES
-    found: dict[str, Any] = redact(_cut(named(function, shown(args, kwargs)), most), fully=True)
+    """The serialized arguments of a call for people, by name: without secrets, and at most ARGUMENTS_BYTES as JSON."""
+    most, arguments = limits.ARGUMENTS_BYTES, shown(args, kwargs) | serialized(args, kwargs, function)
+    found: dict[str, Any] = redact(_cut(named(function, arguments), most), fully=True)
     share = most // (2 * len(found) or 1)
     for shorter in _SHORTER:
         if _size(found) <= most:

@@ -10,7 +10,16 @@ from itertools import chain
 from typing import Any, Protocol, TypeAlias
 
 from osprotocol._lifecycle.state import START_STEP, RunState
-from osprotocol._runtime.calls.arguments import Arguments, arguments_digest, excerpt, named, shown, titled, unpacked
+from osprotocol._runtime.calls.arguments import (
+    Arguments,
+    arguments_digest,
+    excerpt,
+    named,
+    serialized,
+    shown,
+    titled,
+    unpacked,
+)
 from osprotocol._runtime.calls.by_name import changed_names, names_of, spellings
 from osprotocol._runtime.calls.draws import Draws
 from osprotocol._runtime.calls.identity import Identity, Likeness, had_iterators
@@ -56,6 +65,7 @@ __all__ = [
     "has_changed",
     "input_names",
     "old_child_digest",
+    "serialized",
     "shown",
     "titled",
     "unpacked",
@@ -245,7 +255,11 @@ class OperationCall:
         return (self.name, self.digest) in recorded.accepted
 
     def show(self) -> dict[str, Any]:
-        """Return the arguments, for a person to decide by."""
+        """Return the arguments, for a person to decide by. Only their serialized form may be stored."""
+        return {}
+
+    def serialized(self) -> dict[str, Any]:
+        """Return the serialized form of those arguments that `show` and `differing` have in another form."""
         return {}
 
     def mentions(self, text: str) -> bool:
@@ -395,6 +409,10 @@ class DescribedStep(OperationCall):
 
     def show(self) -> dict[str, Any]:
         return named(self.definition.function, shown(*self.original_arguments))
+
+    def serialized(self) -> dict[str, Any]:
+        function = self.definition.function
+        return named(function, serialized(*self.original_arguments, function))
 
     def excerpt(self, failures: int) -> dict[str, Any]:
         """Return an excerpt of the arguments for the record of the first failure. Other records have only digests."""

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.positions import is_position
 from osprotocol._lifecycle.saga_records import UNDO_REGISTERED
+from osprotocol._runtime.calls.arguments import with_serialized
 from osprotocol._runtime.calls.describe import Caller, OperationCall
 from osprotocol._runtime.calls.edits import PATCH_ADVICE, Edit, edit_of, lines_for, parameter_of
 from osprotocol._runtime.calls.identity import Likeness
@@ -115,16 +116,17 @@ def difference_of(
 ) -> Difference:
     """Describe a conflict. `load_large` returns the text of a record with its large value."""
     position, (recorded, parts, may_replace) = conflict.recorded.position, conflict
+    arguments = with_serialized(asked.show() if parts is None else parts, asked.serialized())
     in_journal, in_code = recorded.description, asked.description
     text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
     changed = asked.changed(recorded) if recorded.kind == asked.kind and recorded.digest else None
     if parts is not None and in_journal == in_code:
-        in_code = f"{in_code} with other arguments ({', '.join(_paths_to_name(parts, changed))})"
+        in_code = f"{in_code} with other arguments ({', '.join(_paths_to_name(arguments, changed))})"
         text = f"At position {position}, the code has {in_code} than the journal"
     if parts is not None and caller.has_read_new_id:
         text = f"{text}. {NEW_ID}"
     # A secret that is passed to a step is written nowhere.
-    values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
+    values = {"arguments": redact(arguments, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
         values["result"] = hide(preview(recorded.completed.value)[0], mark_of(recorded.completed.value))
     accept, edit = None, None

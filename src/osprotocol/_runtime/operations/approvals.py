@@ -38,6 +38,7 @@ from osprotocol._values.attachments import WithFiles
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.identity.sets import unsorted
 from osprotocol._values.json import decode, encode
+from osprotocol._values.serialization.encrypted_fields import with_random_parts
 from osprotocol.errors import (
     InvalidValueError,
     LimitExceededError,
@@ -139,10 +140,11 @@ class _ApprovalCall(RequestCall):
     def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
         """Warn if the type converted an edited value: through a default, a validator or an ignored field."""
         try:
-            converted = decode(approval_text(value, "approved value", "shown"))
+            converted, again = (decode(approval_text(value, "approved value", "shown")) for _ in range(2))
         except (InvalidValueError, LimitExceededError):
             return  # it is no longer a valid payload, so there is nothing to compare
-        if changes := conversions_between(decode(request.answer), converted, decode(request.schema) or {}):
+        approved = with_random_parts(decode(request.answer), converted, again)
+        if changes := conversions_between(approved, converted, decode(request.schema) or {}):
             text = f"the type in edit= converted what was approved in request {request.id} into something else"
             self.attempt.claim.warn_once(f"{text}: {summary(changes, most=10)}")
 

@@ -14,7 +14,7 @@ from osprotocol._lifecycle.request_checks import (
 )
 from osprotocol._lifecycle.state import Event, RequestState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
-from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, shown
+from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, serialized, shown
 from osprotocol._runtime.compat.rule_order import orders_of
 from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
 from osprotocol._runtime.core.agenda import Moment
@@ -118,6 +118,9 @@ class RequestCall(OperationCall):
 
     def show(self) -> dict[str, Any]:
         return _named(shown(self.text, {}))
+
+    def serialized(self) -> dict[str, Any]:
+        return _named(serialized(self.text, {}, None))
 
     def command(self, key: int) -> c.OpenRequest:
         """Return the command that opens the request."""

@@ -16,5 +16,6 @@ Strings, integers, booleans, None and declared bytes need only the first two sta
 `Codec.load` reads the JSON as in stage 3, and applies the notes (`restoration`). If the type has changed since,
 `ignored_fields` finds what it no longer reads.
 
-`untyped` writes messages, answers and payloads, whose type only their receiver knows.
+`untyped` writes messages, answers and payloads, whose type only their receiver knows. Where it ignores a class's
+serializers, `encrypted_fields` applies those that encrypt. `excerpts` applies them to values that are only shown.
 """

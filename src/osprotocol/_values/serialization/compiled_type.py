@@ -32,7 +32,7 @@ from typing_extensions import TypedDict
 
 from osprotocol._foundation.clock import unfrozen
 from osprotocol._values.frames import arrays, scalars
-from osprotocol._values.inspection.annotations import names_in_fields
+from osprotocol._values.inspection.annotations import code_of, names_in_fields
 from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
 from osprotocol._values.redaction import ALL_SECRET
 from osprotocol._values.serialization.binary import with_any_bytes
@@ -122,6 +122,7 @@ class CompiledType:
         has_optional_keys: whether it has a TypedDict that does not require all its keys.
         has_own_json: whether a field's JSON is not simply that of its value.
         has_serializers: whether a function writes a part.
+        has_user_serializers: whether one of those functions is neither pydantic's nor ours.
         has_sets: whether it declares a set.
         may_list_sets: whether it declares a sequence, for which a set may be given.
 
@@ -132,7 +133,7 @@ class CompiledType:
     def __init__(self, annotation: Any) -> None:
         self.excluded: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
-        self.has_iterables = self.has_own_json = self.has_serializers = False
+        self.has_iterables = self.has_own_json = self.has_serializers = self.has_user_serializers = False
         self.has_sets = self.may_list_sets = self.has_optional_keys = False
         self.is_simple = self.is_simple_if_plain = True
         self.obstacle: str | None = None
@@ -251,7 +252,8 @@ class CompiledType:
         """Reject a class that has no JSON form. Where arbitrary types are allowed, an optional field may have one."""
         cls = node["cls"]
         if hasattr(cls, "__attrs_attrs__"):
-            _check_attrs(cls)
+            fields = _check_attrs(cls)
+            self.has_user_serializers |= fields is not None and fields.has_user_serializers
             return
         if _converter(cls) is not None or _writer_of(node) is not None:
             return
@@ -288,6 +290,7 @@ class CompiledType:
         self.has_sets |= kind in ("set", "frozenset")
         self.may_list_sets |= kind in ("list", "tuple", "deque", "generator")
         self.has_serializers |= "function" in node.get("serialization", ())
+        self.has_user_serializers |= _is_from_user(_writer_of(node))
         if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
             kept: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
             return {**core_schema.no_info_plain_validator_function(convert), **kept}
@@ -397,6 +400,13 @@ def _writer_of(node: Node) -> Any:
     return node.get("serialization", {}).get("function")
 
 
+def _is_from_user(writer: Any) -> bool:
+    if writer is None:
+        return False
+    library = str(getattr(code_of(writer), "__module__", "")).partition(".")[0]
+    return library not in ("pydantic", "osprotocol")
+
+
 def _ignored_fields(node: Node) -> list[str]:
     """Those of a dataclass that pydantic neither writes nor reads: they have ``init=False`` and no default."""
     args = node["schema"]
@@ -493,14 +503,16 @@ def _record(cls: Any, value: Any) -> Any:
 _checking: set[type] = set()
 
 
-def _check_attrs(cls: type) -> None:
+def _check_attrs(cls: type) -> CompiledType | None:
+    """Compile the fields of an attrs class; None while they are being compiled, because it contains itself."""
     with compiling:
-        if cls not in _checking:  # else it contains itself
-            _checking.add(cls)
-            try:
-                _compiled_attrs(cls)
-            finally:
-                _checking.remove(cls)
+        if cls in _checking:
+            return None
+        _checking.add(cls)
+        try:
+            return _compiled_attrs(cls)
+        finally:
+            _checking.remove(cls)
 
 
 @lru_cache(maxsize=256)

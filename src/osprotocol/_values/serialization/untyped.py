@@ -28,6 +28,7 @@ from osprotocol._values.serialization import binary
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import marked, schema_with_secrets
+from osprotocol._values.serialization.encrypted_fields import may_encrypt, with_encrypted_fields
 from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.provenance import Provenance, census, declared_fields, layout_of, name_of
 from osprotocol._values.serialization.restoration import class_note, details_of, label_of, restore
@@ -81,7 +82,8 @@ def _write(value: Any, classes: set[type], what: str, role: Role, *, is_restored
         raise InvalidValueError(what, (problem,))
     try:
         ordered = with_sorted_sets(value) if classes & SETS else value
-        data = _data(ordered, by_name=role == "message") if is_restored else ordered
+        is_prepared = is_restored or any(map(_has_ignored_serializers, classes - PLAIN))
+        data = _data(ordered, by_name=role == "message") if is_prepared else ordered
         return to_json(data, fallback=to_data), ordered
     except WRITE_ERRORS as error:
         raise unwritable(what, value, error) from None
@@ -143,17 +145,34 @@ def _record_type(cls: type) -> CompiledType | None:
         return None  # its fields may have a JSON form all the same
 
 
+def _has_ignored_serializers(cls: type) -> bool:
+    """Whether it is a dataclass with serializers of the user's, which `to_json` would not apply."""
+    return is_dataclass(cls) and not hasattr(cls, "__pydantic_serializer__") and may_encrypt(cls)
+
+
 def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
     """What `to_json` is to write of a value."""
     kind = kind_of(value)
     if kind in ("sequence", "set"):
         return [_data(part, by_name, is_in_record) for part in value]
-    if kind == "record" and (compiled := _record_type(type(value))) is not None and compiled.has_own_json:
-        return compiled.serializer.to_python(value, mode="json", by_alias=not by_name, fallback=to_data, warnings=False)
-    if kind == "mapping" or (kind == "record" and by_name):
-        data = {key: _data(part, by_name, is_in_record or kind == "record") for key, part in parts_of(value)}
-        return data["root"] if isinstance(value, RootModel) else data
+    if kind == "mapping":
+        return {key: _data(part, by_name, is_in_record) for key, part in parts_of(value)}
+    if kind == "record":
+        return _record_data(value, by_name)
     return binary.to_text(value) if isinstance(value, bytes) and not is_in_record else value
+
+
+def _record_data(record: Any, by_name: bool) -> Any:
+    cls: type = type(record)
+    compiled = _record_type(cls)
+    if compiled is not None and compiled.has_own_json:
+        write = compiled.serializer.to_python
+        return write(record, mode="json", by_alias=not by_name, fallback=to_data, warnings=False)
+    if not by_name and not _has_ignored_serializers(cls):
+        return record
+    fields = {name: _data(part, by_name, is_in_record=True) for name, part in parts_of(record)}
+    data = fields["root"] if isinstance(record, RootModel) else fields
+    return with_encrypted_fields(record, data) if may_encrypt(cls) else data
 
 
 def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) -> Iterator[Loss]:
