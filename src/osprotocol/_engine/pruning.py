@@ -24,7 +24,10 @@ _NAMED = 20
 _MESSAGES: dict[KeptReason, str] = {
     "unfinished": "not ended; cancel, then prune again",
     "newer": "ended after the given time",
-    "child": "child of a run that stays; delete that run",
+    "child": (
+        "child of a run that stays; deleting that run also deletes all its other children; "
+        "use ctx.start for runs that you need to delete separately"
+    ),
     "needed": "needed by an unfinished run or a retry",
     "webhook": "a webhook has yet to read the events",
     "started": "started by a matching run; use 'osp delete', once ended",

@@ -226,4 +226,8 @@ EXAMPLES_BY_EXCUSE = {
     ),
     "test_saga.py disturbs it, and also its rollback": ("sagas: Undo steps after a failure (compensation)",),
     "a trial cannot hold a process, so test_process_step.py disturbs it": ("processes: Kill a step that hangs",),
+    "test_personal_data.py searches every table for what it leaves readable": (
+        "retention: Encrypt a field",
+        "retention: Erase a customer's data (GDPR)",
+    ),
 }
