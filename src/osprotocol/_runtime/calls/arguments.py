@@ -294,7 +294,7 @@ def with_serialized(parts: dict[str, Any], forms: dict[str, Any]) -> dict[str, A
 
     A path ends where that form does: the keys of an encrypted dict are encrypted too.
     """
-    found = {}
+    found: dict[str, Any] = {}
     for path, value in parts.items():
         reached, part = _at(path, forms)
         found |= {reached: part} if reached else {path: value}
