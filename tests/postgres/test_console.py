@@ -72,9 +72,13 @@ async def test_every_page_takes_at_most_twenty_trips(server, monkeypatch):
         await made.client.clock.advance(3_601)
         await made.client.clock.settle()
         request, browser = await made.question(runs[-2].id), await made.browser("everything")
+        [worker] = await made.client.workers()
         paths = {
             route.path.format(
-                run_id=run.id, request_id=request.id, name="daily0" if "schedules" in route.path else "console-trips-0"
+                run_id=run.id,
+                request_id=request.id,
+                worker_id=worker.id,
+                name="daily0" if "schedules" in route.path else "console-trips-0",
             )
             for route in console.routes()
             for run in runs

@@ -7,7 +7,14 @@ from datetime import datetime
 
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
 from osprotocol._engine.views.durations import History, read_buckets, read_history
-from osprotocol._engine.views.period_medians import Answers, Median, answers_since, median_duration
+from osprotocol._engine.views.period_medians import (
+    Answers,
+    Figures,
+    Median,
+    answers_since,
+    figures_beside,
+    median_duration,
+)
 from osprotocol._engine.views.schedules import skipping_since
 from osprotocol._engine.views.statistics import Decisions, count_decisions, count_workflow
 from osprotocol._foundation.clock import from_datetime
@@ -39,12 +46,12 @@ class Diagnostics:
         """Return the statistics of a workflow; None if it has no runs."""
         return await self._database.read(lambda reader: count_workflow(reader, workflow))
 
-    async def median_duration(self, histogram: Histogram, workflows: Collection[str] | None) -> Median | None:
-        """Return the median duration of the runs in the histogram of some workflows, or of all."""
-        return await self._database.read(lambda reader: median_duration(reader, histogram, workflows))
+    async def figures_beside(self, histogram: Histogram, workflows: Collection[str] | None) -> Figures:
+        """Return the figures that go with the histogram of some workflows, or of all."""
+        return await self._database.read(lambda reader: figures_beside(reader, histogram, workflows))
 
     async def median_durations(self, histogram_by_workflow: Mapping[str, Histogram]) -> dict[str, Median | None]:
-        """Return the `median_duration` of each of some workflows."""
+        """Return the median duration of the runs in each workflow's histogram."""
         names = list(histogram_by_workflow)
 
         def read(reader: Reader) -> list[Median | None]:

@@ -6,8 +6,10 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, NoReturn
 
 from osprotocol._lifecycle.state import Decision, Event, RunState
+from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import Reader
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.rows import RUN_KEY, run_of_row
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Transaction
 
 
 class Budget(NamedTuple):
@@ -41,6 +43,26 @@ class Preview(Transaction):
     def runs_read(self) -> Iterable[RunState]:
         """The runs that the rules have looked at."""
         return self._loaded.values()
+
+    def assume(self, state: RunState) -> RunState:
+        """Use a state that the caller has read before, and return it. That run's journal must not be asked for."""
+        self._loaded[state.key] = state
+        return state
+
+    def _find(self, query: str, *arguments: str) -> RunState | None:
+        """Use the row that was found. Nothing can have changed it, so it need not be loaded again."""
+        rows = self.rows(query, *arguments)
+        if not rows:
+            return None
+        if (key := rows[0][RUN_KEY]) not in self._loaded:
+            state = run_of_row(rows[0])
+            self._loaded[key] = self._with_requests(state, None) if state.open_requests else state
+        return self._loaded[key]
+
+    def expect_retry_reads(self, state: RunState) -> None:
+        """Fetch in one round trip what the check of a short run's retry begins with."""
+        if state.length <= min(SHORT_JOURNAL_EVENTS, self._events_left):
+            self._reader.fetch([("family", (state.key,)), ("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))])
 
     def journal(self, key: int) -> list[Event]:
         if key not in self._journal_by_key:

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from osprotocol import Context, Retry, current_step, step, workflow
+from osprotocol._engine.views.durations import Ended, median_ms_of
 from osprotocol._sqlite.reader import SqliteReader
 from osprotocol._store.preview import Budget
 from osprotocol.errors import StepFailedError
@@ -25,6 +26,13 @@ pytestmark = pytest.mark.slow
 async def test_on_sqlite(fact):
     async with world() as made:
         await fact(made)
+
+
+def test_a_workflows_median_weighs_a_sampled_hour_by_its_runs():
+    def run(seconds, weight):
+        return Ended(*[0] * len(Ended._fields))._replace(length_us=seconds * 1_000_000, weight=weight)
+
+    assert median_ms_of([run(1, weight=10), run(8, weight=1), run(9, weight=1)]) == 1_000
 
 
 # ----------------------------------------------------------------------- offers

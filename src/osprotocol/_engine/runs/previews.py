@@ -45,6 +45,7 @@ def rejection_of(
             case Fork(by, after_step):
                 retry_fork.check(preview, run.key, retry_fork.NewRun("", "fork", after_step, False, by, who))
             case c.RetryRun(by, again):
+                preview.expect_retry_reads(run)
                 retry_fork.check(preview, run.key, retry_fork.NewRun("", "retry", None, again, by, who))
             case _:
                 preview.apply(run.key, command, who=who)

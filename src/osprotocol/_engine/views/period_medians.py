@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import NamedTuple
+from collections.abc import Callable, Collection
+from typing import Any, NamedTuple
 
 from osprotocol._engine.views.durations import median_ms
 from osprotocol._engine.views.lists import one_of
 from osprotocol._foundation.clock import from_datetime
 from osprotocol._store.interface import Reader
 from osprotocol.protocol.failures import Histogram
+from osprotocol.protocol.run import RunStatus
 
 SAMPLED_RUNS = 2_000
 """Of more runs, about so many are read."""
@@ -95,3 +96,33 @@ def answers_since(reader: Reader, since: int) -> Answers:
             waits_us_by_workflow.setdefault(workflow, []).append(closed_at - opened_at)
     is_cut_off = len(rows) == SAMPLED_REQUESTS and rows[-1][-1] >= since
     return Answers(waits_us_by_workflow, is_cut_off)
+
+
+class Figures(NamedTuple):
+    """What the dashboard says beside a histogram.
+
+    Attributes:
+        duration: of the runs in the histogram.
+        wait: until people answered, in its period.
+        in_progress: how many runs are in progress now.
+    """
+
+    duration: Median | None
+    wait: Median | None
+    in_progress: int
+
+
+def figures_beside(reader: Reader, histogram: Histogram, workflows: Collection[str] | None) -> Figures:
+    """Return the figures of some workflows, or of all, in one round trip."""
+    reads: list[Callable[[], Any]] = [
+        lambda: median_duration(reader, histogram, workflows),
+        lambda: answers_since(reader, from_datetime(histogram.columns[0].start)),
+        lambda: reader.rows("count_runs"),
+    ]
+    duration, answers, counts = reader.map(lambda read: read(), reads)
+    in_progress = sum(
+        runs
+        for workflow, status, runs, _ in counts
+        if status == RunStatus.IN_PROGRESS.value and (workflows is None or workflow in workflows)
+    )
+    return Figures(duration, answers.median(workflows), in_progress)

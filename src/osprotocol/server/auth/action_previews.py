@@ -8,6 +8,7 @@ from typing import Generic, NamedTuple, TypeVar
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.previews import Fork, read_repeated_sagas, rejection_of
 from osprotocol._lifecycle.commands import Steering
+from osprotocol._lifecycle.state import RunState
 from osprotocol._store.preview import Budget, OverBudgetError, Preview
 from osprotocol._store.reader import Reader
 from osprotocol._text.retries import RepeatedSagas
@@ -41,32 +42,36 @@ class ActionPreviews:
         self._who = who
 
     async def verdicts(
-        self, commands_by_run: Mapping[str, Mapping[K, Steering | Fork]], budget: Budget
+        self, commands_by_run: Mapping[str, Mapping[K, Steering | Fork]], budget: Budget, known: RunState | None = None
     ) -> dict[str, Verdict[K]]:
-        """Return the verdict on the commands of each run. Each run has the whole budget."""
+        """Return the verdict on the commands of each run. Each run has the whole budget.
+
+        `known` is the state of one of them, which saves reading it again. Its commands must not need its journal.
+        """
         with acting_as(self._who):
             actor = acting.get()
         now, run_ids = self._engine.clock.now(), list(commands_by_run)
 
         def read(reader: Reader) -> list[Verdict[K]]:
             def of_run(run_id: str) -> Verdict[K]:
-                return self._verdict(Preview(reader, now, budget), run_id, commands_by_run[run_id], actor)
+                preview, commands = Preview(reader, now, budget), commands_by_run[run_id]
+                run = preview.assume(known) if known is not None and known.id == run_id else preview.find(run_id)
+                if run is None:
+                    return Verdict(dict.fromkeys(commands, "it was deleted"), [])
+                return self._verdict(preview, run, commands, actor)
 
             return reader.map(of_run, run_ids)
 
         return dict(zip(run_ids, await self._engine.readers.read(read), strict=True)) if run_ids else {}
 
     def _verdict(
-        self, preview: Preview, run_id: str, commands: Mapping[K, Steering | Fork], actor: Acting | None
+        self, preview: Preview, run: RunState, commands: Mapping[K, Steering | Fork], actor: Acting | None
     ) -> Verdict[K]:
-        run = preview.find(run_id)
-        if run is None:
-            return Verdict(dict.fromkeys(commands, "it was deleted"), [])
         verdict: Verdict[K] = Verdict({}, [])
         for name, command in commands.items():
             try:
                 if (error := rejection_of(preview, run, command, actor)) is not None:
-                    verdict.obstacles[name] = self._reason(preview, run_id, error)
+                    verdict.obstacles[name] = self._reason(preview, run.id, error)
             except OverBudgetError:
                 verdict.unchecked.append(name)
         return verdict

@@ -165,6 +165,11 @@ def redact_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
     return schedule.model_copy(update={"input": redacted})
 
 
+def unredacted(update: Update) -> Update:
+    """Return the update behind a redacted view, for the engine's rules. Nothing of it may reach the principal."""
+    return update._update if isinstance(update, _RedactedUpdate) else update
+
+
 class _RedactedUpdate(Update):
     """A redacted view of an update. If `run` is given, it replaces the snapshot."""
 

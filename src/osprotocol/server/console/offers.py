@@ -10,10 +10,13 @@ from typing import NamedTuple
 
 from osprotocol._client.bulk import ACTION_BY_NAME
 from osprotocol._engine.runs.previews import FOR_EACH_OF_MANY, FOR_ONE_RUN, Fork
+from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._lifecycle.commands import Steering
+from osprotocol.engine import Update
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.action_previews import ActionPreviews
 from osprotocol.server.auth.permissions import Permission
+from osprotocol.server.auth.redaction import unredacted
 from osprotocol.server.console.actions import Action, available_actions, page_actions
 from osprotocol.server.state import ScopedState
 
@@ -35,10 +38,13 @@ def previews_of(here: ScopedState) -> ActionPreviews:
     return ActionPreviews(here.unscoped.engine, here.who)
 
 
-async def offer_for_page(here: ScopedState, run: RunSnapshot) -> Offer:
-    """Return the offer of a run's own page, which can also fork."""
+async def offer_for_page(here: ScopedState, run: RunSnapshot, update: Update) -> Offer:
+    """Return the offer of a run's own page, which can also fork. `update` is where the page has read `run`."""
+    stored = unredacted(update)
+    # A retry reads the journal, which must come from the same snapshot as the state.
+    known = stored.state if isinstance(stored, StoredUpdate) and not run.status.is_final else None
     commands: dict[str, Steering | Fork] = {"fork": Fork(here.who.name), **_commands(here, page_actions(run))}
-    verdicts = await previews_of(here).verdicts({run.id: commands}, FOR_ONE_RUN)
+    verdicts = await previews_of(here).verdicts({run.id: commands}, FOR_ONE_RUN, known)
     return _offer(here, commands, verdicts[run.id].obstacles)
 
 

@@ -62,7 +62,7 @@ async def _page(
     tab = request.query_params.get("tab", "")
     tab = tab if tab in TABS or tab in history else "timeline"
     mine = await answerable(here, open_requests)
-    offer = await offer_for_page(here, run)
+    offer = await offer_for_page(here, run, update)
     child_counts, has_uncounted_children = await _count_children(here, run, timeline)
     return await render(
         request,

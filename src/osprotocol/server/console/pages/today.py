@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -16,7 +17,6 @@ from osprotocol._text.status import error_line
 from osprotocol.engine import Filter
 from osprotocol.errors._wording import cause_in
 from osprotocol.protocol.failures import Failure, Failures
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server import eligibility
 from osprotocol.server.auth.permissions import Permission, Principal, allow
@@ -72,11 +72,11 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     failures = await here.engine.failures(chosen, period.columns // 2)
     histogram = await here.engine.histogram(chosen, period.columns)
     failed = sum(one.failed for one in histogram.columns)
-    statistics = await here.client.statistics()
-    answers = await here.services.diagnostics.answers_since(moment - period.length)
+    figures = await here.services.diagnostics.figures_beside(histogram, who.workflows)
     incidents, queues, workers = await here.scoped.incidents()
-    asked, asked_more = await eligibility.oldest(here, None)
-    mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
+    people = [None, who.name] if who.may(Permission.ANSWER) else [None]
+    (asked, asked_more), *own = await asyncio.gather(*(eligibility.oldest(here, person) for person in people))
+    mine = [request for requests, _ in own for request in requests]
     overview = Overview(
         workers=workers,
         incidents=incidents,
@@ -89,7 +89,7 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         has_more_requests=asked_more,
         mine=len(mine),
         oldest=min((one.opened_at for one in asked), default=None),
-        working=statistics.runs.get(RunStatus.IN_PROGRESS, 0),
+        working=figures.in_progress,
     )
     may_steer = who.may(Permission.STEER)
     reasons = await _reasons(here, failures)
@@ -98,8 +98,8 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         "today.html",
         overview=overview,
         sentences=sentences(overview, moment),
-        median_duration=await here.services.diagnostics.median_duration(histogram, who.workflows),
-        median_wait=answers.median(who.workflows),
+        median_duration=figures.duration,
+        median_wait=figures.wait,
         choice=choice,
         choices=[(one, PERIODS[one].words) for one in _CHOICES],
         picture=chart(columns_of(histogram, _address)),
