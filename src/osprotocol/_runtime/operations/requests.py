@@ -14,6 +14,7 @@ from osprotocol._lifecycle.request_checks import (
 )
 from osprotocol._lifecycle.state import Event, RequestState
 from osprotocol._lifecycle.votes import DECIDED_BY_PEOPLE
+from osprotocol._runtime.calls.compare import misfit
 from osprotocol._runtime.calls.describe import Arguments, OperationCall, arguments_digest, serialized, shown
 from osprotocol._runtime.compat.rule_order import orders_of
 from osprotocol._runtime.core.accounting import account_for_unread, may_be_unread
@@ -299,7 +300,12 @@ class _AnswerWait(RequestWait):
             self._take(request)
 
     def _take(self, request: RequestState) -> None:
-        value = self._call.outcome_of(request) if self.is_waiting else None
+        try:
+            value = self._call.outcome_of(request) if self.is_waiting else None
+        except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
+            # The type has failed, and has not rejected the answer, so the answer is kept for code that can read it.
+            self.attempt.stop_for_mismatch(misfit(self.position, f"answer to {self._call.description}", error))
+            return
         if value is not None:
             entry = c.Entry("request.completed", self.position, self._call.name, self._digest, None, value)
             self.deliver(request, value, entry)
