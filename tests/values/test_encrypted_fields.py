@@ -26,6 +26,7 @@ from osprotocol._values.json import decode
 from osprotocol._values.redaction import MASK
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol._values.tagged.exceptions import dump_exception, load_exception
 from osprotocol.errors import InvalidValueError
 
 IBAN = "DE02120300000000202051"
@@ -147,6 +148,20 @@ def test_a_message_is_refused_if_its_field_cannot_be_encrypted():
 
     with pytest.raises(InvalidValueError, match="FIELD_KEYS"):
         dump_untyped(Keyless(iban=IBAN), "value", "message")
+
+
+@pytest.mark.parametrize("value", [Account(), Slip(), CUSTOMER, [Envelope(content=Account())]], ids=repr)
+def test_a_declared_exception_keeps_its_records_encrypted(value):
+    lost = []
+    state = dump_exception(LookupError("declined", value), lost)
+    assert not has_plain_text(state)
+    assert (load_exception(LookupError, state).args[1], lost) == (value, [])
+
+
+def test_a_declared_exception_keeps_what_a_serializer_would_lose():
+    lost = []
+    assert load_exception(LookupError, dump_exception(LookupError(PAYMENT), lost)).args == (PAYMENT,)
+    assert lost == []
 
 
 def typed(one: Sealed = "", /, maybe: Sealed | None = None, *more: Sealed, many: list[Sealed] = (), **rest: Sealed):

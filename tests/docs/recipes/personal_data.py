@@ -29,7 +29,7 @@ TYPED_PLACES = {
     *("step dataclass", "map item", "undo argument", "checkpoint", "state", "stream", "receipt", "undo receipt"),
     *("child input", "child result", "child receipt", "failed child input", "task input", "started input"),
     *("started receipt", "chapter input", "chapter receipt", "payload", "edit", "answer", "message"),
-    *("dataclass message", "unread message", "call", "reply"),
+    *("dataclass message", "unread message", "call", "reply", "exception"),
 }
 """Where `live_through` puts a value of the type that it is given."""
 TEXT_PLACES = {"title", "step title", "log", "progress", "error", "question", "reason", "label", "key", "http answer"}
@@ -70,6 +70,12 @@ def define(text_type, encrypt, sessions):
     def recall(text: text_type) -> None:
         if not is_repaired.value:
             raise ConnectionError("the carrier is down")
+
+    @step(raises=(LookupError,))
+    def decline() -> None:
+        error = LookupError("declined")
+        error.note = Note(text=marked("exception"))
+        raise error
 
     @task
     def refuse_task(text: text_type) -> None:
@@ -113,6 +119,8 @@ def define(text_type, encrypt, sessions):
             )
         await ctx.map(refuse, [marked("map item")], return_exceptions=True)
         await ctx.map(refuse_task, [marked("task input")], return_exceptions=True)
+        with suppress(LookupError):
+            await ctx.step(decline)
         with suppress(ChildFailedError):
             await ctx.run(failing_child, Note(text=marked("failed child input")))
         async with ctx.saga() as saga:
@@ -125,7 +133,7 @@ def define(text_type, encrypt, sessions):
     async def shipment(ctx: Context) -> None:
         async with ctx.saga() as saga:
             saga.undo(recall, marked("undo argument"))
-            await ctx.map(refuse, [marked("map item")])
+            await ctx.map(refuse, [marked("map item")], finish=True)
 
     @workflow
     async def for_all_customers(ctx: Context) -> str:

@@ -5,13 +5,16 @@ import itertools
 import logging
 from dataclasses import dataclass
 from functools import partial
+from typing import Annotated
 
 import pytest
-from pydantic import BaseModel, Field, SecretStr
+from pydantic import BaseModel, Field, PlainSerializer, SecretStr
 
 from osprotocol import Context, Retry, step, task, testing, workflow
+from osprotocol._runtime.operations.failed_items import item_repr
 from osprotocol.errors import PartialFailureError, RunFailedError, StepFailedError
 from tests.processes.waiting import until
+from tests.values.test_encrypted_fields import Sealed
 
 FILES = ["a.csv", "bad.csv", "c.csv"]
 ITEM = "item [1]: path=bad.csv"
@@ -258,3 +261,39 @@ async def test_a_partial_failure_has_the_notes_of_its_items():
         return failed.value.__notes__
 
     assert await passes_of(code) == ([ITEM], [ITEM])
+
+
+def read_sealed(tenant: str, path: Sealed) -> str:
+    return read(path)
+
+
+@workflow(name="failed_items_sealed")
+async def read_sealed_as_child(ctx: Context, tenant: str, path: Sealed) -> str:
+    return await ctx.step(read_sealed, tenant, path)
+
+
+@pytest.mark.parametrize(
+    "mapped",
+    [read_sealed, task(name="failed_items_sealed_task")(read_sealed), read_sealed_as_child],
+    ids=["step", "task", "child"],
+)
+async def test_a_partial_failure_does_not_reveal_an_encrypted_item(mapped):
+    async def code(ctx):
+        with pytest.raises(PartialFailureError) as failed:
+            await ctx.map(partial(mapped, "acme"), FILES, finish=True)
+        return [one.item for one in failed.value.failures]
+
+    assert await passes_of(code) == (["<str>"], ["<str>"])
+
+
+def test_a_failure_that_a_release_recorded_keeps_the_text_of_its_item():
+    without_item = StepFailedError("run", "read_sealed", "ValueError", "no header", 1)
+    assert item_repr(partial(read_sealed, "acme"), "bad.csv", without_item) == "'bad.csv'"
+
+
+def test_an_item_keeps_its_text_if_its_serializer_only_changes_a_notation():
+    class Price(BaseModel):
+        name: str
+        cents: Annotated[int, PlainSerializer(str)]
+
+    assert item_repr(print, Price(name="tea", cents=5), ValueError()) == "Price(name='tea', cents=5)"

@@ -37,7 +37,7 @@ from osprotocol._values.schemas.reader import schemas_at
 from osprotocol._values.serialization.compiled_type import compiled_type
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets, secrets_of_type
-from osprotocol._values.serialization.excerpts import serialized_form
+from osprotocol._values.serialization.excerpts import may_be_encrypted, serialized_form
 from osprotocol.errors import InvalidValueError
 
 _PARTS = 40
@@ -267,15 +267,21 @@ def serialized(args: tuple[Any, ...], kwargs: dict[str, Any], function: Callable
     """As `shown`, but only the arguments that the user's serializers change, and as these write them."""
     data, given = {}, _by_name(args, kwargs)
     for slot, value in given.items():
-        is_data = kind_of(value) not in LIVE  # the type of a client or a session is not worth an import
-        form = serialized_form(value, _annotation_at(function, slot) if function and is_data else Any)
+        form = serialized_form(value, _declared_type(value, function, slot))
         if form is not value:
             data[str(slot)] = plain(form)
     return _without_secrets({str(slot): value for slot, value in given.items()}, data)
 
 
-def _annotation_at(function: Callable[..., Any], slot: int | str) -> Any:
-    """The annotation of the parameter that takes the argument with this index or keyword."""
+def is_last_encrypted(function: Callable[..., Any], args: tuple[Any, ...]) -> bool:
+    """Whether the last positional argument of a call may have a part that encrypts itself."""
+    return may_be_encrypted(args[-1], _declared_type(args[-1], function, len(args) - 1))
+
+
+def _declared_type(value: Any, function: Callable[..., Any] | None, slot: int | str) -> Any:
+    """The annotation of the parameter that takes a value at this index or keyword."""
+    if function is None or kind_of(value) in LIVE:
+        return Any  # the type of a client or a session is not worth an import
     parameters = parameters_of(function)
     if isinstance(slot, int):
         takers = [one for one in parameters if one.kind < Parameter.VAR_POSITIONAL][slot:]

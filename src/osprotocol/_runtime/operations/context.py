@@ -234,7 +234,7 @@ class EmbeddedContext(Context):
             progress.end()
         if isinstance(order, list):
             outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
-        return check_finished(attempt.claim.id, values, outcomes) if finish else outcomes
+        return check_finished(attempt.claim.id, fn, values, outcomes) if finish else outcomes
 
     # ----------------------------------------------------------- hosted code
 

@@ -10,13 +10,19 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._foundation import limits
-from osprotocol._runtime.calls.describe import CallArguments, excerpt
+from osprotocol._runtime.calls.describe import CallArguments, excerpt, is_last_encrypted, unpacked
 from osprotocol._runtime.core.branches import Branch, Withdrawn
+from osprotocol._runtime.failures import failed_items_of
+from osprotocol._runtime.operations.callees import starts_runs, workflow_call
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._text.excerpts import cut, item_details, item_text, items_in
 from osprotocol._values.json import decode, encode
+from osprotocol._values.serialization.excerpts import placeholder
+from osprotocol.errors import ChildFailedError, StepFailedError
 from osprotocol.errors._wording import child_failure
 from osprotocol.workflow import Workflow
+
+_ITEM_CHARACTERS = 60
 
 
 def item_of_step(call: StepCall) -> list[str]:
@@ -26,10 +32,35 @@ def item_of_step(call: StepCall) -> list[str]:
 
 def item_of_child(branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments) -> list[str]:
     """Return the text that names the item of a child run, in a list that is empty outside of a fan-out."""
+    function, args = _function_call(workflow, arguments[0])
+    return _item_of(branch, function, (args, arguments[1]))
+
+
+def _function_call(workflow: Workflow[..., Any], args: tuple[Any, ...]) -> tuple[Callable[..., Any], tuple[Any, ...]]:
+    """Return the user's function behind a workflow or a task, and the positional arguments that it gets."""
     if workflow._step is not None:  # a task
-        return _item_of(branch, workflow._step.function, arguments)
-    args, kwargs = arguments
-    return _item_of(branch, workflow.function, ((None, *args), kwargs))  # None stands for the context
+        return workflow._step.function, args
+    return workflow.function, (None, *args)  # None stands for the context
+
+
+def item_repr(mapped: Callable[..., Any], item: Any, error: Exception) -> str:
+    """Return the text of a failed item in a `PartialFailureError`, which is stored if that ends the run.
+
+    An encrypted item has only the name of its class: a ciphertext would differ in each replay.
+    """
+    if starts_runs(mapped):
+        function, args = _function_call(*workflow_call(mapped, (item,), {})[:2])
+    else:
+        function, args, _ = unpacked(mapped, (item,), {})
+    # Releases up to 0.5.0 recorded no items, and their code may have passed on the text.
+    is_old_failure = isinstance(error, StepFailedError | ChildFailedError) and not failed_items_of(error)
+    if not is_old_failure and is_last_encrypted(function, args):
+        return placeholder(item)
+    try:
+        text = repr(item)
+    except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
+        text = f"(its text cannot be had: {type(failed).__name__})"
+    return text if len(text) <= _ITEM_CHARACTERS else f"{text[:_ITEM_CHARACTERS]}…"
 
 
 def outcome_with_item(outcome: str, branch: Branch, workflow: Workflow[..., Any], arguments: CallArguments) -> str:

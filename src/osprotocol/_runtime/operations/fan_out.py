@@ -21,11 +21,11 @@ from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.failures import failed_items_of, is_terminal, note_items, summary_of
 from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.hosting.hosted import host, hosting
+from osprotocol._runtime.operations.failed_items import item_repr
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol.errors import ChildFailedError, LimitExceededError, PartialFailureError, StepFailedError
 
 _WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
-_ITEM_CHARACTERS = 60
 _FAILURES_SHOWN = 10
 """Failures in the exception group. A traceback of thousands is slow to format, and too long to read."""
 
@@ -223,7 +223,7 @@ def check_size(size: int) -> None:
         raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)
 
 
-def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> list[Any]:
+def check_finished(run_id: str, mapped: Callable[..., Any], items: Sequence[Any], outcomes: list[Any]) -> list[Any]:
     """Return the outcomes of a `ctx.map(..., finish=True)`, if none is a failure.
 
     Raises:
@@ -232,7 +232,7 @@ def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> li
     failures = [(index, one) for index, one in enumerate(outcomes) if isinstance(one, Exception)]
     if not failures:
         return outcomes
-    summaries = tuple((index, _short_repr(items[index]), _summary(one)) for index, one in failures)
+    summaries = tuple((index, item_repr(mapped, items[index], one), _summary(one)) for index, one in failures)
     error = PartialFailureError(run_id, len(items), summaries)
     error.results = outcomes
     error.__osp_terminal__ = all(is_terminal(one) for _, one in failures)  # type: ignore[attr-defined]
@@ -240,14 +240,6 @@ def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> li
     cause = ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
     note_items(error, failed_items_of(cause))
     raise error from cause
-
-
-def _short_repr(item: Any) -> str:
-    try:
-        text = repr(item)
-    except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
-        text = f"(its text cannot be had: {type(failed).__name__})"
-    return text if len(text) <= _ITEM_CHARACTERS else f"{text[:_ITEM_CHARACTERS]}…"
 
 
 def _summary(error: Exception) -> str:

@@ -9,9 +9,9 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from osprotocol._values.identity.content import plain
+from osprotocol._values.identity.content import canonical, plain
 from osprotocol._values.inspection.kinds import kind_of, kind_of_class
-from osprotocol._values.inspection.traversal import classes_in
+from osprotocol._values.inspection.traversal import classes_in, levels_of
 from osprotocol._values.iterators import is_lazy
 from osprotocol._values.redaction import MASK
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
@@ -35,7 +35,24 @@ def serialized_form(value: Any, annotation: Any = Any) -> Any:
     try:
         return replace_parts(value, _serializes_itself, _written_by_class, _WHAT)
     except Exception:  # noqa: BLE001 - it may contain itself, and a copy runs the hooks of its class
-        return _placeholder(value)
+        return placeholder(value)
+
+
+def may_be_encrypted(value: Any, annotation: Any = Any) -> bool:
+    """Return whether the serialized form of a value lacks one of its texts, or differs each time."""
+    form = serialized_form(value, annotation)
+    if form is value:
+        return False
+    return not _texts_in(value) <= _texts_in(form) or canonical(form) != canonical(serialized_form(value, annotation))
+
+
+def _texts_in(value: Any) -> set[str]:
+    return {plain(part) for level, _ in levels_of(value) for part in level if type(part) in (str, bytes)}
+
+
+def placeholder(value: Any) -> str:
+    """Return what stands for a value that must not be shown."""
+    return f"<{type(value).__name__}>"
 
 
 def _with_serializers(annotation: Any) -> CompiledType | None:
@@ -70,7 +87,7 @@ def _written(compiled: CompiledType, value: Any) -> Any:
                 warnings="error",
                 fallback=lambda part: to_data(part) if kind_of(part) == "record" else plain(part),
             )
-    return _placeholder(value)
+    return placeholder(value)
 
 
 def _is_secret_or_lazy(cls: type) -> bool:
@@ -82,7 +99,3 @@ def _stand_in(part: Any, path: str) -> Any:
     if hasattr(type(part), "get_secret_value"):
         return type(part)(MASK)
     return plain(part).encode() if type(part) is bytes else plain(part)
-
-
-def _placeholder(value: Any) -> str:
-    return f"<{type(value).__name__}>"

@@ -155,7 +155,7 @@ class Writer:
         if base is not None:
             return self._container(value, base)
         has_fields = kind == "record" or isinstance(value, UserDict | UserList | ChainMap)
-        return self._by_fields(value) if has_fields else _by_codec(value, self.lost)
+        return self._by_fields(value) if has_fields else by_codec(value, self.lost)
 
     def _note(self, value: Any) -> None:
         self._written[id(value)] = len(self._written), value
@@ -170,7 +170,7 @@ class Writer:
         cls: type = type(value)
         base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
         if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
-            return _by_codec(value, self.lost)
+            return by_codec(value, self.lost)
         (plain,) = base.__getnewargs__(value)
         return {TYPE: name_of(cls), "scalar": self.write(plain), "fields": self._named(attributes_of(value))}
 
@@ -204,7 +204,12 @@ class Writer:
         return {name: self.write(part) for name, part in parts.items()}
 
 
-def _by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
+def by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
+    """A value as the codec of its class writes it.
+
+    Raises:
+        UnstorableError: it would not come back the same.
+    """
     cls: type = type(value)
     try:
         text, back = Codec[Any](class_named(name_of(cls)), "a value").dump(

@@ -15,7 +15,8 @@ from pydantic_core import PydanticCustomError
 
 from osprotocol._foundation import limits
 from osprotocol._values.json import encode
-from osprotocol._values.tagged.data import TYPE, Reader, UnstorableError, Writer, name_of
+from osprotocol._values.serialization.excerpts import may_be_encrypted
+from osprotocol._values.tagged.data import TYPE, Reader, UnstorableError, Writer, by_codec, name_of
 
 _CONTEXT = {(AttributeError, "obj")}
 """Native fields that only serve Python's own suggestions."""
@@ -31,6 +32,19 @@ class ExceptionWriter(Writer):
         if _built(type(value), state) is None:
             raise UnstorableError(value)
         return {TYPE: name_of(type(value)), "value": state}
+
+
+class _PartWriter(ExceptionWriter):
+    """Writes a part of an exception. A record with an encrypted field is written by its class's serializers."""
+
+    def _by_fields(self, value: Any) -> dict[str, Any]:
+        if may_be_encrypted(value, type(value)):
+            with suppress(UnstorableError):  # its serializers lose something, so they do not encrypt it
+                lost: list[str] = []
+                data = by_codec(value, lost)
+                self.lost += lost
+                return data
+        return super()._by_fields(value)
 
 
 class ExceptionReader(Reader):
@@ -49,7 +63,7 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
         found = {}
         for name, part in parts.items():
             try:
-                data = (writer := ExceptionWriter(depth + 1)).write(part)
+                data = (writer := _PartWriter(depth + 1)).write(part)
                 if (size := len(encode(data))) > room:
                     raise UnstorableError(part)
             except UnstorableError:
