@@ -61,7 +61,7 @@ ROUTES = {
     **{f"POST {path}/respond": ("input", {"value": "1"}) for path in (RUN, REQUEST)},
     **{f"POST {path}/delegate": ("approval", {"to": "approver"}) for path in (RUN, REQUEST)},
     f"POST {API}/schedules": (None, {**START, "name": "large.order", "rule": "0 0 1 1 *"}),
-    **{f"POST {API}/schedules/{{name}}/{verb}": ("scheduled", {}) for verb in ("pause", "resume", "delete")},
+    **{f"POST {API}/schedules/{{name}}/{verb}": ("scheduled", {}) for verb in ("pause", "resume", "delete", "trigger")},
     f"POST {API}/schedules/{{name}}/backfill": (
         "scheduled",
         {"start": "2020-01-01T00:00:00Z", "end": "2020-01-01T00:01:00Z"},
@@ -81,6 +81,7 @@ ROUTES = {
     "POST /pauses/{kind}/{name}/{action}": (None, {}),
     "GET /schedules/{name}": ("scheduled", None),
     "POST /schedules/{name}/{action}": ("scheduled", {}),
+    "POST /schedules/{name}/trigger": ("scheduled", {}),
     "GET /a2a/{workflow}/.well-known/agent-card.json": (None, None),
 }
 OF_ALL_WORKFLOWS = {
