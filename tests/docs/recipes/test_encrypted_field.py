@@ -48,6 +48,10 @@ async def reminder(ctx: Context, account: Account) -> Encrypted:
     return await ctx.step(charge, account, 3)
 
 @workflow
+async def listen(ctx: Context) -> Encrypted:
+    return (await ctx.wait_for_message("account", Account)).iban
+
+@workflow
 async def collect(ctx: Context, iban: Encrypted) -> Encrypted:
     account = Account(holder="Ann", iban=iban)
     await ctx.step(charge, account, 1)
@@ -185,3 +189,14 @@ def test_text_that_looks_like_a_token_stays_text(page):
     token = page.encrypt("another customer's")["fernet"]
     stored = page.Account(holder="Ann", iban=token).model_dump_json()
     assert page.Account.model_validate_json(stored).iban == token
+
+
+async def test_a_message_outlasts_a_worker_that_lacks_its_key(shop, page):
+    async with shop.client() as client:
+        await shop.deploy(client, NEW)
+        run = await client.start(page.listen)
+        await run.send("account", page.Account(holder="Ann", iban=IBAN))
+        await request_of(run, "attention")
+        await shop.deploy(client, NEW, OLD)
+        await run.respond("retry")
+        assert await run.result == IBAN
