@@ -156,12 +156,17 @@ def _stops_its_run(asked: Asked) -> bool:
     return asked.prompt.startswith("ship ") and is_refused and not asked.is_granted
 
 
+def _may_have_reached(run: Run, asked: Asked) -> bool:
+    """Return whether the code of a run may have a verdict. It can act on one before the delivery is committed."""
+    return asked.is_delivered or (asked.run is run and asked.outcome in ("approved", "rejected"))
+
+
 def unanswered_rejection(ledger: Ledger, run: Run, label: str) -> str | None:
     """The step, child run or start after an unread rejection begins only when an operator has said to continue."""
     if not label.startswith("ship "):
         return None
     requests = [asked for earlier in reversed(run.lineage) for asked in earlier.requests.values()]
-    approval = [asked for asked in requests if asked.prompt.startswith(label) and asked.is_delivered][-1]
+    approval = [asked for asked in requests if asked.prompt.startswith(label) and _may_have_reached(run, asked)][-1]
     if not _stops_its_run(approval):
         return None
     for asked in requests[requests.index(approval) :]:
