@@ -118,7 +118,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             _BY
             | {
                 "error": "why the cleanup did not finish, if it did not",
-                "cleanupInterrupted": "true if a forced cancel has ended it",
+                "cleanupInterrupted": "true if it was stopped by force",
             },
             {"status": "cancelled", "data": {"by": "ann", "reason": "not needed"}},
         ),

@@ -254,12 +254,13 @@ class UnfinishedCleanup(NamedTuple):
 
 
 class EndCancelled(NamedTuple):
-    """The attempt ended by a rejection nobody caught, or its cleanup is done."""
+    """The attempt ended by a rejection nobody caught, or its cleanup is done or was cut off."""
 
     epoch: int
     reason: str | None = None
     by: str | None = None
     unfinished: UnfinishedCleanup | None = None
+    is_cut_off: bool = False
 
 
 class ContinueWith(NamedTuple):

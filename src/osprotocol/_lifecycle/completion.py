@@ -32,7 +32,7 @@ _AUTOMATIC = re.compile(r"expiry|timeout|(run|schedule):.*")
 """Those who cancel and are not people."""
 
 CLEANUP_INTERRUPTED = "cleanupInterrupted"
-"""The field in which ``run.cancelled`` says that a forced cancel has ended a cleanup while that executed."""
+"""The field in which ``run.cancelled`` says that a cleanup was stopped while it executed, if no ``error`` does."""
 
 
 def complete(transition: Transition, command: Complete) -> None:
@@ -175,7 +175,7 @@ def set_saga(transition: Transition, command: SetSaga) -> None:
 
 def cut_off_cleanup(transition: Transition) -> None:
     """End a cancelled run whose time for cleanup is over."""
-    end_cancelled(transition, None, None, cut_off_problem(transition.policy))
+    end_cancelled(transition, None, None, cut_off_problem(transition.policy), interrupts_cleanup=True)
 
 
 def cut_off_problem(policy: Policy) -> UnfinishedCleanup | None:
@@ -256,7 +256,7 @@ def end_cancelled(
     by = state.cancel_by if state.cancel_by is not None else by
     transition.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or transition.now)
     data: dict[str, object] = {"by": by, "reason": reason}
-    if interrupts_cleanup:
+    if interrupts_cleanup and unfinished is None:
         data[CLEANUP_INTERRUPTED] = True
     if unfinished is None:
         transition.end(RunStatus.CANCELLED, "run.cancelled", data)

@@ -119,6 +119,28 @@ async def a_cancel_keeps_the_checkpoint(h):
     assert (work.starts, work.items) == ([None, 3], [0, 1, 2, 3, 4])
 
 
+@scenario(5)
+async def a_cancel_after_the_failure_keeps_the_checkpoint(h):
+    """A step fails in a paused run, which is then cancelled. No cleanup has run, so the retry continues the step."""
+    work, latch = Import(), Latch()
+
+    async def load():
+        await latch.step()
+        await work.run()
+
+    execution = await h.start(caller_of(h, load))
+    await latch.reached.wait()
+    await execution.pause()
+    latch.opened.set()
+    async for event in execution.events():
+        if event.type == "step.failed":
+            break
+    await execution.cancel()
+    await execution.wait()
+    await h.result(await execution.retry())
+    assert work.starts == [None, 3]
+
+
 @scenario(6, CLOCK)
 async def the_timeout_of_a_run_keeps_the_checkpoint(h):
     """The attempt after a run's timeout continues the step that was executing."""

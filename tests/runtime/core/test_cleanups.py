@@ -467,6 +467,22 @@ async def test_retry_delays_count_under_another_limit(client):
     assert ("cut off after 20 s" in await problem_of(run), done) == (True, [])
 
 
+@pytest.mark.parametrize("has_saga", [False, True], ids=["plain", "saga"])
+@connected
+async def test_a_cleanup_without_any_time_is_recorded_as_interrupted(client, has_saga):
+    cleaning = undoing_with(lambda ctx: ctx.step(held, "refund"))
+
+    async def in_saga(ctx):
+        async with ctx.saga() as saga:
+            saga.undo(note, "undone")
+            await cleaning(ctx)
+
+    run = await start(client, in_saga if has_saga else cleaning, cancel=Cancel(graceful_timeout_ms=0))
+    await cancel(client, run, 1)
+    [ending] = [event.data async for event in run.events() if event.type == "run.cancelled"]
+    assert ending["cleanupInterrupted"] is True
+
+
 @connected
 async def test_a_cleanup_that_fails_in_one_branch_is_reported_and_lets_the_others_finish(client):
     async def branch(ctx, block):

@@ -158,10 +158,9 @@ class Completer:
         claim = attempt.claim
         policy = parse_policy(claim.state.policy)
         has_timed_out = claim.state.timed_out and policy.on_timeout == "fail"  # that runs no other cleanup anyway
+        unfinished = None if has_timed_out else cut_off_problem(policy)
         attempt.residence.leave(None)
-        self._finish(
-            attempt, c.EndCancelled(claim.epoch, unfinished=None if has_timed_out else cut_off_problem(policy))
-        )
+        self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=unfinished, is_cut_off=True))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
         """End the attempt's chapter, and let the run begin the next."""

@@ -145,17 +145,18 @@ def _reason_in(events: Sequence[Event], call: _Call) -> str | None:
 
 def _may_hide_cleanup(events: Iterable[Event], call: _Call) -> bool:
     """Return whether the code after a call was cut off. Its steps have no record in their first moments."""
-    has_outcome = has_cancel = False
+    has_outcome = has_cancel = is_graceful = False
     for event in events:
         if event.type in SETTING_ASIDE:
             has_outcome = False  # the next attempt makes the call again
         has_outcome = has_outcome or _is_outcome_of(event, call)
         has_cancel = has_cancel or event.type == CANCEL
+        is_graceful = is_graceful or has_cancel or event.type == "run.cancelling"
         if event.type == "run.recovered" and (has_outcome or has_cancel):
             return True
         if event.type == "run.cancelled":
             end = decode(event.value)
-            was_forced_at_once = has_outcome and not has_cancel
+            was_forced_at_once = has_outcome and not is_graceful
             return was_forced_at_once or "error" in end or CLEANUP_INTERRUPTED in end
     return False
 

@@ -34,6 +34,6 @@ SELECT number, at, type, NULL, position, name, NULL, started_at,
 FROM journal WHERE run = ?1 AND number > ?2 AND type IN (
   'step.started', 'step.retrying', 'step.completed', 'step.failed', 'steps.running', 'child.started', 'child.completed',
   'attempt.late-result', 'saga.rolling-back', 'cancel.delivered', 'run.claimed', 'run.recovered', 'run.retrying',
-  'run.offered', 'run.cancelled'
+  'run.offered', 'run.cancelling', 'run.cancelled'
 )
 AND (position IS NULL OR position NOT LIKE ?3 OR position LIKE ?4 OR type = 'saga.rolling-back') ORDER BY number;
