@@ -131,6 +131,7 @@ async def a_cancel_after_the_failure_keeps_the_checkpoint(h):
     execution = await h.start(caller_of(h, load))
     await latch.reached.wait()
     await execution.pause()
+    await h.settle()  # whoever executes it has heard of the pause
     latch.opened.set()
     async for event in execution.events():
         if event.type == "step.failed":
