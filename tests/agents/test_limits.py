@@ -293,7 +293,7 @@ async def test_a_cancel_takes_a_waiting_call_out_of_the_queue(ask, always_park):
         await until_event(carrier.client, "run.parked" if always_park else "step.queued")
         await run.cancel()
         assert await run.wait() == "cancelled"
-        assert carrier.client._engine.store.here.rows("step_limits_after", ("", 9)) == []
+        assert carrier.client._engine.store.loop_reader.rows("step_limits_after", ("", 9)) == []
 
 
 @everywhere

@@ -21,7 +21,7 @@ async def test_deleting_a_run_erases_its_calls_and_replies(size):
         await execution.call("double", "x" * size)
         await execution.result
         await client.delete(execution.id)
-        rows = engine_of(client).store.here.rows
+        rows = engine_of(client).store.loop_reader.rows
         assert rows("SELECT value, answer FROM messages") == [("null", None)]
         assert rows("SELECT digest FROM large_values") == []
 

@@ -214,7 +214,7 @@ async def test_steps_whose_parts_or_progress_fail_hide_nothing_of_others(faults:
         faults.inject(running_steps, "encode", lambda _: not next(calls))
         _, good = await client.start_many(talks, [1, 2])
         store = engine_of(client).store
-        await until(lambda: store.here.rows("parts_of_run", (2, -1, 1)))
+        await until(lambda: store.loop_reader.rows("parts_of_run", (2, -1, 1)))
         async for event in (await client.get(good)).events():
             if event.type == running_steps.STEPS_RUNNING:
                 break
@@ -262,7 +262,7 @@ async def test_a_worker_that_cannot_be_buried_keeps_no_other_unburied(faults: Fa
 
         await engine.writer.execute(add)
         await until(lambda: faults.raised >= 3)
-        assert [engine.store.here.rows("worker_status", (key,)) for key in keys] == [[("alive",)], [("dead",)]]
+        assert [engine.store.loop_reader.rows("worker_status", (key,)) for key in keys] == [[("alive",)], [("dead",)]]
         assert faults.logged == 1
 
 

@@ -199,10 +199,10 @@ def _goes_on(path: Path, told: str) -> None:
     store = Store(path, SystemClock(), "off")
     try:
         group = commit(store, lambda transaction: transaction.apply(1, c.Vote("ann", True)))
-        state = store.here.load(1)
+        state = store.loop_reader.load(1)
         if group.operations[0].error is not None or state is None or state.open_requests:
             raise Violation(f"{told}: the run that waited cannot be approved: {group.operations[0].error}")
-        if store.here.rows("PRAGMA user_version") != [(database.SCHEMA_VERSION,)]:
+        if store.loop_reader.rows("PRAGMA user_version") != [(database.SCHEMA_VERSION,)]:
             raise Violation(f"{told}: the next opening did not bring the file to version {database.SCHEMA_VERSION}")
     finally:
         store.close()

@@ -276,7 +276,7 @@ async def _recover(story: Story, point: int, path: Path, chance: Random, where: 
 
     async def script(life: Life) -> list[str]:
         assert life.engine is not None
-        rows = life.engine.store.here.rows(_TOP_RUNS)
+        rows = life.engine.store.loop_reader.rows(_TOP_RUNS)
         running = [(by_name[name], await life.client.get(run_id)) for run_id, name in rows]
         for _ in range(_MOST_MOVES):
             await go_on(life, running, ledger, chance, pauses=False)

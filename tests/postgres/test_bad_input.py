@@ -97,7 +97,7 @@ def test_a_role_without_rights_works_once_it_was_prepared(server: Server, capsys
         main(["migrate", "--db", f"{server.url}?schema={schema}", "--grant", f"worker_{schema}", "--json"])
     assert json.loads(capsys.readouterr().out)["schemaVersion"] >= 1
     with stores(url, 1) as [store]:
-        assert store.here.rows("SELECT count(*) FROM runs") == [(0,)]
+        assert store.loop_reader.rows("SELECT count(*) FROM runs") == [(0,)]
 
 
 def test_a_role_keeps_its_rights_when_the_schema_is_upgraded(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -110,7 +110,7 @@ def test_a_role_keeps_its_rights_when_the_schema_is_upgraded(server: Server, mon
     migrations.prepare(url, [])
     told = f"SELECT has_table_privilege('{role}', '{schema}.labels', 'INSERT')"
     with stores(url, 1) as [store]:
-        assert store.here.rows(told) == [(True,)]
+        assert store.loop_reader.rows(told) == [(True,)]
 
 
 def test_a_role_that_lacks_rights(server: Server) -> None:

@@ -71,7 +71,7 @@ async def read_as_completed(url, defined, statuses):
         store._listener._on_changes = lambda *_: None
         run = await defined.with_options(on_status_change=statuses.append).start(False)
         worker._engine.worker.claimer.on_ready()
-        await until(lambda: store.here.rows("SELECT status FROM runs") == [("completed",)])
+        await until(lambda: store.loop_reader.rows("SELECT status FROM runs") == [("completed",)])
         yield web, await run.refresh()
 
 

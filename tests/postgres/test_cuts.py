@@ -52,9 +52,9 @@ def test_a_commit_whose_connection_is_cut_happens_once(server: Server, lost: tup
                 group = commit(store, starting(f"new-{number}"), noting(key), losing(proxy, *lost))
                 proxy.lose_next("")
                 assert [operation.error for operation in group.operations] == [None] * 3
-                assert store.here.find(f"new-{number}") is not None
-            assert store.here.rows("SELECT count(*) FROM runs") == [(4,)]
-            assert len(store.here.rows("events_of_run", (key, 0, 100))) == 4
+                assert store.loop_reader.find(f"new-{number}") is not None
+            assert store.loop_reader.rows("SELECT count(*) FROM runs") == [(4,)]
+            assert len(store.loop_reader.rows("events_of_run", (key, 0, 100))) == 4
         finally:
             store.close()
 
@@ -69,7 +69,7 @@ def test_a_group_whose_connection_is_cut_while_it_is_decided_is_decided_again(se
             key = start(store, "known")
             group = commit(store, starting("new"), losing(proxy, "question"), noting(key), noting(key))
             assert [operation.error for operation in group.operations] == [None] * 4
-            assert len(store.here.rows("events_of_run", (key, 0, 100))) == 3
+            assert len(store.loop_reader.rows("events_of_run", (key, 0, 100))) == 3
         finally:
             store.close()
 
@@ -92,7 +92,7 @@ def test_a_commit_that_somebody_changed_after_is_not_done_again(server: Server) 
             ours._writers._connect = after_the_other
             operation, _ = commit(ours, noting(key), losing(proxy, "answer")).operations
             assert operation.error is None
-            types = [row[4] for row in ours.here.rows("events_of_run", (key, 0, 100))]
+            types = [row[4] for row in ours.loop_reader.rows("events_of_run", (key, 0, 100))]
             assert types[:3] == ["run.started", "callback.error", "run.cancelled"]
         finally:
             ours.close()

@@ -73,7 +73,7 @@ def test_a_crash_takes_nothing_that_was_told(primary: Server, durability: str) -
         commit(store, noting(key))
         primary.stop("immediate")
         primary.start()
-        assert len(store.here.rows("events_of_run", (key, 0, 100))) == 2
+        assert len(store.loop_reader.rows("events_of_run", (key, 0, 100))) == 2
     finally:
         store.close()
 

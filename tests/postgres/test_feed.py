@@ -33,7 +33,7 @@ def store(server: Server) -> Iterator[Store]:
 
 def told(store: Store) -> list[int]:
     """The numbers of all events that a reader gets."""
-    return [row[0] for row in store.here.rows("events_since", (0, 100))]
+    return [row[0] for row in store.loop_reader.rows("events_since", (0, 100))]
 
 
 def take_number(store: Store, connection: psycopg.Connection) -> int:

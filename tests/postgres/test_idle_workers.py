@@ -61,8 +61,8 @@ async def test_a_worker_that_somebody_watches_does_not_lag(url):
 async def test_an_outpaced_worker_takes_the_runs_that_nobody_else_takes(url, runs):
     async with outpaced(url) as engine, connect(url, worker=False) as web:
         await web.start_many(mail, range(runs))
-        await until(lambda: engine.store.here.rows("SELECT count(ended_at) FROM runs") == [(runs,)])
-        assert engine.store.here.rows("SELECT DISTINCT status FROM runs") == [("completed",)]
+        await until(lambda: engine.store.loop_reader.rows("SELECT count(ended_at) FROM runs") == [(runs,)])
+        assert engine.store.loop_reader.rows("SELECT DISTINCT status FROM runs") == [("completed",)]
 
 
 @pytest.mark.parametrize(

@@ -64,24 +64,24 @@ def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
                 for turn in range(_ROUNDS):
                     run = f"{name}{turn}"
                     key = start(store, run, value)
-                    if store.here.value(value[12:76]) != value.data:
+                    if store.loop_reader.value(value[12:76]) != value.data:
                         missing.append(run)
-                    group = commit(store, partial(retention.delete, asked=[(store.here.load(key), None)]))
+                    group = commit(store, partial(retention.delete, asked=[(store.loop_reader.load(key), None)]))
                     assert group.operations[0].result == [None]
             except BaseException as error:  # noqa: BLE001 - told by the test
                 errors.append(error)
 
         for store in two:
-            store.here.rows("count_values")  # connects while there is nothing that could go
+            store.loop_reader.rows("count_values")  # connects while there is nothing that could go
         threads = [threading.Thread(target=come_and_go, args=one) for one in zip(two, "ab", strict=True)]
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
         assert (errors, missing) == ([], [])
-        assert looker.here.rows("count_values") == [(0, 0)]
+        assert looker.loop_reader.rows("count_values") == [(0, 0)]
         start(looker, "last", value)
-        assert looker.here.value(value[12:76]) == value.data
+        assert looker.loop_reader.value(value[12:76]) == value.data
 
 
 async def test_they_are_moved_and_backed_up(server: Server, tmp_path: Path) -> None:
@@ -108,5 +108,7 @@ def test_values_are_compressed_with_lz4_unless_the_operator_has_chosen(server: S
     options = f"&options=-cdefault_toast_compression%3D{chosen}" if chosen else ""
     with stores(f"{server.url}?schema={new_schema()}{options}", 1) as [store]:
         start(store, "run", placeholder_for(b'"%b"' % (b"x" * 70_000)))
-        [(known,)] = store.here.rows("SELECT enumvals FROM pg_settings WHERE name = 'default_toast_compression'")
-        assert store.here.rows("SELECT pg_column_compression(data) FROM large_values") == [(chosen or known[-1],)]
+        [(known,)] = store.loop_reader.rows("SELECT enumvals FROM pg_settings WHERE name = 'default_toast_compression'")
+        assert store.loop_reader.rows("SELECT pg_column_compression(data) FROM large_values") == [
+            (chosen or known[-1],)
+        ]

@@ -57,7 +57,7 @@ def prediction(run, *examples):
 
 def stored(store, key, **options):
     commit(store, lambda transaction: transaction.apply(None, start_command(key=key, id=f"run-{key}", **options)))
-    return store.here.load(key)
+    return store.loop_reader.load(key)
 
 
 def predicted_after(store, example_options, **options):
@@ -119,9 +119,9 @@ OPTIONS = [
 @pytest.mark.parametrize("options", [{}, {"queue": "chosen"}, *OPTIONS], ids=str)
 def test_a_predicted_claim_is_what_decide_makes_of_the_real_run(store, options):
     predicted = predicted_after(store, options, **options, **OWN)
-    real = store.here.load(2)
+    real = store.loop_reader.load(2)
     [(state, events)] = claim(store, predicted)
-    assert state == store.here.load(2) == decide(real, c.Claim(7), state.updated_at).state
+    assert state == store.loop_reader.load(2) == decide(real, c.Claim(7), state.updated_at).state
     assert events == commit(store, lambda transaction: transaction.journal(2)).operations[0].result
 
 
@@ -131,16 +131,16 @@ def test_a_run_with_other_options_stays_as_it_is(store, options):
     assert claim(store, predicted)
     other = stored(store, 3, **options)
     assert claim(store, predicted.but(key=3)) == []
-    assert store.here.load(3) == other is not None
+    assert store.loop_reader.load(3) == other is not None
 
 
 @pytest.mark.parametrize("command", [c.Cancel("ann"), c.Pause("ann"), c.Claim(8), c.Note("callback.error", "1")])
 def test_a_run_that_has_changed_since_its_start_stays_as_it_is(store, command):
     predicted = predicted_after(store, {})
     commit(store, lambda transaction: transaction.apply(2, command))
-    changed = store.here.load(2)
+    changed = store.loop_reader.load(2)
     assert claim(store, predicted) == []
-    assert store.here.load(2) == changed
+    assert store.loop_reader.load(2) == changed
 
 
 def test_a_run_that_was_created_after_the_instant_of_its_claim_is_left_to_the_search(store):
@@ -153,13 +153,13 @@ def test_a_run_that_was_created_after_the_instant_of_its_claim_is_left_to_the_se
     commit(store, start_with_a_clock_that_is_ahead)
     assert claim(store, predicted.but(key=3)) == []
     commit(store, lambda transaction: transaction.apply(3, c.Claim(7)))
-    run = store.here.load(3)
+    run = store.loop_reader.load(3)
     assert run.started_at == run.created_at
 
 
 def test_a_notification_of_a_run_that_does_not_exist_writes_nothing(store):
     assert claim(store, predicted_after(store, {}).but(key=3)) == []
-    assert store.here.rows("events_of_run", (3, 0, 9)) == []
+    assert store.loop_reader.rows("events_of_run", (3, 0, 9)) == []
 
 
 def test_a_new_run_does_not_overtake_one_whose_notification_is_late(store):
@@ -199,7 +199,7 @@ def search_and_check(store, *, writes=False):
 def test_a_wrong_assumption_after_a_search_writes_nothing_and_is_not_repeated(store):
     stored(store, 1, origin="{}")
     assert [search_and_check(store), search_and_check(store)] == [[[], [1]], [[1]]]
-    assert store.here.load(1).event == 3
+    assert store.loop_reader.load(1).event == 3
 
 
 def test_nothing_is_assumed_after_a_write(store):
@@ -233,7 +233,7 @@ class Site:
 
     def announce(self, run):
         payload = NotifyPayload()
-        payload.note(self.engine.store.here.find(run.id), 1)
+        payload.note(self.engine.store.loop_reader.find(run.id), 1)
         self.engine.store.has_external_commits = False
         self.claimer.on_announced(1, self.engine.store._new_runs.predict(payload))
 
@@ -302,7 +302,7 @@ async def test_a_damaged_input_is_quarantined_and_not_executed(url):
         damage = "UPDATE journal SET value = replace(value, 'own', 'bad')"
         await site.client._engine.writer.execute(lambda transaction: transaction.connection.rows(damage))
         site.announce(run)
-        await until(lambda: site.engine.store.here.find(run.id).open_requests)
+        await until(lambda: site.engine.store.loop_reader.find(run.id).open_requests)
     assert calls == []
 
 
@@ -314,7 +314,7 @@ async def test_a_paused_workflow_is_not_claimed(url):
         run = await site.start("held")
         site.announce(run)
         await site.engine.writer.drain()
-        assert site.engine.store.here.find(run.id).attempt == 0
+        assert site.engine.store.loop_reader.find(run.id).attempt == 0
 
 
 async def test_a_run_that_was_left_to_others_is_found_with_the_next_new_one(url):

@@ -74,7 +74,7 @@ def test_every_query_of_our_own_can_be_asked(store: Store) -> None:
 
 def test_the_tables_have_the_same_columns(store: Store) -> None:
     """A file can be copied into a schema, table by table."""
-    rows = store.here.rows(
+    rows = store.loop_reader.rows(
         "SELECT table_name, column_name FROM information_schema.columns "
         "WHERE table_schema = ? AND table_name NOT LIKE '%_view'",
         (store.address.schema,),
@@ -118,4 +118,4 @@ def test_the_check_of_runs_accepts_the_same_rows_as_those_of_version_1(store: St
         f"SELECT DISTINCT {' AND '.join(checks)}, {schema}.is_valid_run(r) "
         f"FROM json_populate_recordset(NULL::{schema}.runs, ?::json) r"
     )
-    assert sorted(store.here.rows(query, [json.dumps(rows)])) == [(False, False), (True, True)]
+    assert sorted(store.loop_reader.rows(query, [json.dumps(rows)])) == [(False, False), (True, True)]

@@ -119,7 +119,7 @@ def test_kept_parts_follow_an_event_that_came_between_the_read_and_the_lock(url)
             kept_parts.append(transaction, key, 1, [kept_parts.Segment(1, 1, 0, 1, "1", "s", 1, "[1]")], compacts=False)
 
         commit(first, append)
-        [(text,)] = first.here.query("kept_parts_after", key, 0, 9)
+        [(text,)] = first.loop_reader.query("kept_parts_after", key, 0, 9)
     assert [one.event for one in kept_parts.segments_in(text)] == [3]
 
 

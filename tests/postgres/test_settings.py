@@ -146,7 +146,7 @@ async def test_what_a_timeout_cancels_is_repeated(
 
     def do() -> object:
         if work == "read":
-            return store.here.rows("SELECT count(*) FROM logs")
+            return store.loop_reader.rows("SELECT count(*) FROM logs")
         operation = locking if work == "transaction" else noting(key)
         return commit(store, operation).operations[0].error
 
@@ -159,7 +159,7 @@ async def test_what_a_timeout_cancels_is_repeated(
             outcome = asyncio.wrap_future(thread.submit(do))
             await until(lambda: outcome.done() or "repeating it without timeouts" in caplog.text)
         assert await outcome == ([(0,)] if work == "read" else None)
-        assert store.here.rows("SELECT count(*) FROM journal") == [(1 if work == "read" else 2,)]
+        assert store.loop_reader.rows("SELECT count(*) FROM journal") == [(1 if work == "read" else 2,)]
 
 
 def test_a_commit_whose_session_a_timeout_ends_is_repeated(role: Role) -> None:
@@ -199,7 +199,7 @@ def test_a_stalled_commit_loses_its_locks_and_is_repeated_with_more_time(role):
     with stores(role.url, 2) as [stalled, other]:
         key = start(stalled, "run")
         assert commit(stalled, stalling).operations[0].error is None
-        assert stalled.here.rows("SELECT count(*) FROM journal") == [(3,)]
+        assert stalled.loop_reader.rows("SELECT count(*) FROM journal") == [(3,)]
     assert timeouts_ms[1] >= 2 * timeouts_ms[0]
 
 

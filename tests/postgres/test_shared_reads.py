@@ -179,7 +179,7 @@ async def test_a_hundred_followers_poll_together_and_get_the_last_part(url, trip
 
     async with connect(url) as worker, connect(url, worker=False) as client:
         runs = await asyncio.gather(*(client.start(chat, number) for number in range(100)))
-        await until(lambda: worker._engine.store.here.rows("SELECT count(*) FROM parts") == [(100,)])
+        await until(lambda: worker._engine.store.loop_reader.rows("SELECT count(*) FROM parts") == [(100,)])
         trips.clear()
         streams = [getattr(run, kind)() for run in runs]
         try:

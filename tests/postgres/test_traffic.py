@@ -16,7 +16,7 @@ from osprotocol._postgres import heartbeat, listener
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
-from osprotocol._postgres.pipeline import Call, Pipeline
+from osprotocol._postgres.pipeline import Pipeline, SqlStatement
 from osprotocol._postgres.queries import Queries
 from osprotocol._postgres.watermark import Horizon
 from osprotocol._store.queries import ALL_ROWS
@@ -267,7 +267,7 @@ def test_a_command_without_effect_undoes_nothing_that_another_process_commits(ur
             commit(second, lambda later: later.apply(key, c.Claim(7)))
 
         commit(first, overtaken, noting(other))
-        assert first.here.load(key).owner == 7
+        assert first.loop_reader.load(key).owner == 7
 
 
 def test_the_notifications_of_62416b8_count_their_runs_as_ready():
@@ -285,7 +285,7 @@ def connection(server):
         yield opened
 
 
-ADD, FAIL = Call("INSERT INTO notes VALUES ($1)", ("kept",)), Call("SELECT 1 / 0")
+ADD, FAIL = SqlStatement("INSERT INTO notes VALUES ($1)", ("kept",)), SqlStatement("SELECT 1 / 0")
 
 
 def test_a_commit_stands_if_what_follows_it_fails(connection):
@@ -314,13 +314,13 @@ def test_a_rejected_argument_leaves_the_transaction_as_it_was(connection):
 
 
 def test_deferred_statements_are_sent_before_they_fill_the_memory(connection, trips):
-    connection.defer(*[Call("SELECT length($1)", ("x" * 1_000_000,))] * 20)
+    connection.defer(*[SqlStatement("SELECT length($1)", ("x" * 1_000_000,))] * 20)
     assert len(trips["osprotocol"]) == 2
 
 
 def test_more_than_the_sockets_hold_goes_both_ways_in_one_round_trip(connection):
     text = "é" * 2_000_000
-    assert [one.rows for one in connection.execute_all(*[Call("SELECT $1", (text,))] * 4)] == [[(text,)]] * 4
+    assert [one.rows for one in connection.execute_all(*[SqlStatement("SELECT $1", (text,))] * 4)] == [[(text,)]] * 4
 
 
 @pytest.mark.parametrize("batch", BATCHES)

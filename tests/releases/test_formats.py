@@ -48,7 +48,7 @@ async def requiring(ctx: Context, format: int, then: str):
 
 @step
 async def read_format(run_id: str) -> int:
-    return CLIENTS[-1]._engine.store.here.find(run_id).format
+    return CLIENTS[-1]._engine.store.loop_reader.find(run_id).format
 
 
 @workflow

@@ -21,7 +21,7 @@ def dump(request, tmp_path):
 
 def audited(client) -> int:
     """A message that is stored leaves an audit record; a repetition does not."""
-    return len(client._engine.store.here.rows("whole_audit"))
+    return len(client._engine.store.loop_reader.rows("whole_audit"))
 
 
 async def test_an_id_of_a_release_counts_once_for_its_key_only(url):
@@ -37,4 +37,4 @@ async def test_a_process_of_a_release_recognizes_a_new_id(url):
     async with connect(url, worker=False) as client:
         await client.send("word", "three", key="tally", id="m3")
         its_id, topic = '["word","m3"]', '["word","tally"]'  # the release relies on the unique column alone
-        assert client._engine.store.here.query("sent_call", its_id, its_id, topic)
+        assert client._engine.store.loop_reader.query("sent_call", its_id, its_id, topic)

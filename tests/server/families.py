@@ -155,7 +155,7 @@ def is_called_by_the_worker():
 
 async def more_children_take_no_more_queries(it):
     engine: Any = engine_of(it.made.client)
-    reader_class, queries = type(engine.store.here), []
+    reader_class, queries = type(engine.store.loop_reader), []
     read = reader_class.rows_for_display
 
     def noted(reader, query, *arguments):

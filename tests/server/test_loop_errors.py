@@ -46,7 +46,7 @@ async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_pat
         _, good = await asyncio.gather(told.start("Tokyo"), quick.start())
         assert json.loads((await ci.next()).body)["data"]["runId"] == good.id
         store = engine_of(client).store
-        await until(lambda: store.here.rows("count_deliveries", ("ci",))[0][0] == (failing == "posting"))
+        await until(lambda: store.loop_reader.rows("count_deliveries", ("ci",))[0][0] == (failing == "posting"))
         assert faults.logged == 1
 
 
@@ -69,7 +69,7 @@ async def test_background_services_survive_errors(faults: Faults, monkeypatch) -
     monkeypatch.setattr(dispatcher, "_PAUSE_S", 0)
     async with testing.connect(autojump=False) as client, serving(client):
         engine = engine_of(client)
-        faults.inject(engine.store.here, "rows", lambda query, *_: query == "all_webhooks")
+        faults.inject(engine.store.loop_reader, "rows", lambda query, *_: query == "all_webhooks")
 
         class Failing(BackgroundService):
             work = staticmethod(faults.fail)

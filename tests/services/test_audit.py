@@ -179,7 +179,7 @@ async def test_a_start_that_nobody_signed_in_for_is_not_written_down(tmp_path: P
         await ended(client)
         await failed(client)
         assert await services.audit_log.entries() == []
-        assert engine_of(client).store.here.rows("SELECT count(*) FROM replies") == [(0,)]
+        assert engine_of(client).store.loop_reader.rows("SELECT count(*) FROM replies") == [(0,)]
 
 
 async def test_a_person_at_the_terminal_is_known_locally(tmp_path: Path) -> None:

@@ -165,7 +165,7 @@ def test_several_records_of_one_commit_are_chained_in_their_order(tmp_path: Path
     store = open_store(tmp_path / "runs.db")
     commit(store, noting("a"), starting("run1"), refused, noting("b"))
     commit(store, noting("c"))
-    assert [(row[0], row[2]) for row in store.here.rows("whole_audit")] == [(1, "a"), (2, "b"), (3, "c")]
+    assert [(row[0], row[2]) for row in store.loop_reader.rows("whole_audit")] == [(1, "a"), (2, "b"), (3, "c")]
     store.close()
     assert verify_audit(tmp_path / "runs.db") is None
 

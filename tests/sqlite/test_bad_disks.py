@@ -235,7 +235,7 @@ def test_a_commit_that_happened_is_not_done_again_because_it_told_of_damage(tmp_
     store._connected().set_wal_hook(lambda *_: apsw.SQLITE_CORRUPT)
     group = commit(store, starting("run1"), starting("run2"))
     assert [operation.error for operation in group.operations] == [None, None]
-    assert [row[0] for row in store.here.rows("SELECT id FROM runs ORDER BY key")] == ["run1", "run2"]
+    assert [row[0] for row in store.loop_reader.rows("SELECT id FROM runs ORDER BY key")] == ["run1", "run2"]
     store.close()
 
 
@@ -251,10 +251,10 @@ def test_a_full_disk_is_told_and_cleared_by_itself(tmp_path: Path) -> None:
     for _ in range(2):
         group = commit(store, recording(1, large))
         assert isinstance(group.operations[0].error, StorageFullError)
-    assert [row[0] for row in store.here.rows("SELECT number FROM journal ORDER BY id")] == [1]
+    assert [row[0] for row in store.loop_reader.rows("SELECT number FROM journal ORDER BY id")] == [1]
     store.resize(1_000_000)
     assert commit(store, recording(1, large)).operations[0].error is None
-    assert [row[0] for row in store.here.rows("SELECT number FROM journal ORDER BY id")] == [1, 2]
+    assert [row[0] for row in store.loop_reader.rows("SELECT number FROM journal ORDER BY id")] == [1, 2]
     store.close()
 
 
@@ -265,7 +265,7 @@ def test_a_full_disk_fails_every_operation_of_the_group(tmp_path: Path) -> None:
     store.resize(60)
     group = commit(store, recording(1, '"' + "x" * 300_000 + '"'), starting("run2"))
     assert all(isinstance(operation.error, StorageFullError) for operation in group.operations)
-    assert store.here.find("run2") is None
+    assert store.loop_reader.find("run2") is None
     store.close()
 
 
@@ -301,7 +301,7 @@ def test_a_closed_store_says_so(tmp_path: Path) -> None:
     store.close()
     store.close()
     with pytest.raises(EngineClosedError):
-        store.here.find("run1")
+        store.loop_reader.find("run1")
 
 
 def test_what_another_process_commits_is_noticed(tmp_path: Path) -> None:
@@ -361,7 +361,7 @@ def test_what_was_committed_outlives_the_removal_of_the_log(tmp_path: Path) -> N
     assert isinstance(commit(store, starting("b")).operations[0].error, StoreError)
     store.close()
     store = open_store(tmp_path / "runs.db")
-    assert [store.here.find(run) is not None for run in ("a", "b")] == [True, False]
+    assert [store.loop_reader.find(run) is not None for run in ("a", "b")] == [True, False]
     store.close()
 
 

@@ -35,7 +35,7 @@ async def instructions(path: Path, fill: Fill, rows: int, read: Callable[[Embedd
         await fill(client, rows)
         read(engine)
         counted: list[None] = []
-        sqlite_of(engine).here.reader.set_progress_handler(lambda: bool(counted.append(None)), 1)
+        sqlite_of(engine).loop_reader.reader.set_progress_handler(lambda: bool(counted.append(None)), 1)
         read(engine)
         return len(counted)
 
@@ -62,14 +62,14 @@ async def test_inboxes_have_what_the_judge_allows(tmp_path: Path) -> None:
 )
 async def test_a_page_of_an_inbox_reads_no_other_requests(tmp_path: Path, chosen: RequestFilter) -> None:
     def read(engine: EmbeddedEngine) -> None:
-        assert RequestPage(chosen, 3, None, 0).read(engine.store.here)
+        assert RequestPage(chosen, 3, None, 0).read(engine.store.loop_reader)
 
     assert await growth(tmp_path, lambda client, rows: ask(client, teams(rows)), read) < 1.1
 
 
 async def test_the_summary_of_a_family_reads_no_other_runs(tmp_path: Path) -> None:
     def read(engine: EmbeddedEngine) -> None:
-        [(highest_format, _)] = engine.store.here.rows("family_summary", (1,))
+        [(highest_format, _)] = engine.store.loop_reader.rows("family_summary", (1,))
         assert highest_format
 
     assert await growth(tmp_path, lambda client, rows: ask(client, teams(rows)), read) < 1.1
@@ -81,7 +81,7 @@ async def test_a_closed_request_leaves_the_inboxes(tmp_path: Path) -> None:
         run = await client.get(run_id)
         await run.delegate("bob", by="ann")
         await run.approve(by="bob")
-        assert sqlite_of(engine).here.reader.execute("SELECT count(*) FROM inboxes").get == 0
+        assert sqlite_of(engine).loop_reader.reader.execute("SELECT count(*) FROM inboxes").get == 0
 
 
 async def test_the_next_schedule_is_found_without_reading_the_others(tmp_path: Path) -> None:
@@ -89,7 +89,7 @@ async def test_the_next_schedule_is_found_without_reading_the_others(tmp_path: P
         for number in range(rows):
             await client.schedule(f"s{number}", timedelta(days=1), growing.create_run(number))
 
-    assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.here.rows, 0)) < 1.1
+    assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.loop_reader.rows, 0)) < 1.1
 
 
 async def test_workflows_without_a_schedule_are_not_looked_up(tmp_path: Path) -> None:
@@ -98,7 +98,7 @@ async def test_workflows_without_a_schedule_are_not_looked_up(tmp_path: Path) ->
         known_workflows().update({f"unscheduled-{number}": growing for number in range(rows)})
 
     with mock.patch.dict(known_workflows()):
-        assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.here.rows, 0)) == 1
+        assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.loop_reader.rows, 0)) == 1
 
 
 def limited(**options: Any) -> Fill:
@@ -107,7 +107,7 @@ def limited(**options: Any) -> Fill:
 
 async def test_the_next_in_line_is_found_without_reading_runs_for_later(tmp_path: Path) -> None:
     def read(engine: EmbeddedEngine) -> None:
-        assert engine.store.here.rows("next_in_line", ('["growing",null]', 1)) == []
+        assert engine.store.loop_reader.rows("next_in_line", ('["growing",null]', 1)) == []
 
     assert await growth(tmp_path, limited(start_at=timedelta(days=1)), read) < 1.1
 
@@ -116,7 +116,7 @@ async def test_a_position_in_line_is_counted_up_to_a_bound(tmp_path: Path, monke
     monkeypatch.setattr(snapshots, "_COUNTED_AHEAD", 10)
 
     def read(engine: EmbeddedEngine) -> None:
-        reading = engine.store.here
+        reading = engine.store.loop_reader
         last = reading.load(reading.rows("last_ids")[0][1])
         assert last is not None
         assert [one.prompt for one in snapshots.waiting_for_slot(reading, last)] == ["over 10 ahead in line"]
@@ -130,7 +130,7 @@ async def test_a_rate_holds_across_blocks_of_starts(tmp_path: Path, monkeypatch:
     async with opened(tmp_path / "runs.db") as (client, engine):
         for _ in range(5):
             await client.start_many(rated, range(6))
-        assert engine.store.here.rows("count_places", ('["growing",null]',)) == [(21,)]
+        assert engine.store.loop_reader.rows("count_places", ('["growing",null]',)) == [(21,)]
 
 
 def size_of(path: Path) -> int:
@@ -155,7 +155,7 @@ async def test_prune_gives_space_back(tmp_path: Path, is_old: bool, monkeypatch:
     if is_old:
         as_of_a_release(path)
     async with opened(path) as (client, engine), opened(path) as (other, _):
-        assert sqlite_of(engine).here.reader.pragma("auto_vacuum") == (0 if is_old else 2)
+        assert sqlite_of(engine).loop_reader.reader.pragma("auto_vacuum") == (0 if is_old else 2)
         await end_large_runs(client, 60)
         [waiting] = await ask(other, [["ann"]])
         before = size_of(path)
@@ -191,7 +191,9 @@ async def test_pruning_nothing_reads_no_newer_runs(tmp_path: Path) -> None:
 
     def read(engine: EmbeddedEngine) -> None:
         old, store = Filter(ended_before=datetime(2020, 1, 1, tzinfo=UTC)), engine.store
-        assert prunable_keys(store.here, old, store.dialect, 0, last_prunable_key(store.here, old), 10) == []
+        assert (
+            prunable_keys(store.loop_reader, old, store.dialect, 0, last_prunable_key(store.loop_reader, old), 10) == []
+        )
 
     assert await growth(tmp_path, fill, read) < 1.1
 

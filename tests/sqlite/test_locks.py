@@ -88,7 +88,7 @@ def test_a_question_is_answered_as_of_its_beginning_though_the_files_are_read_me
         "INSERT INTO numbers SELECT x, 0, hex(zeroblob(100)) FROM n",
         "PRAGMA wal_checkpoint",
     )
-    with store.here.reading() as reader:
+    with store.loop_reader.reading() as reader:
         rows = reader.execute("SELECT value FROM numbers")
         found = [next(rows)]
         read_files(store)

@@ -260,18 +260,18 @@ def test_a_file_of_version_1_goes_on_with_its_runs(tmp_path: Path) -> None:
     old.close()
     for _ in range(2):
         store = open_store(path)
-        before = store.here.load(1)
+        before = store.loop_reader.load(1)
         assert before is not None
         assert before.requests == tuple(request._replace(is_from_interrupt=None) for request in story.state.requests)
         store.close()
     store = open_store(path)
     group = commit(store, lambda transaction: transaction.apply(1, c.Vote("ann", True)))
     assert group.operations[0].error is None
-    after = store.here.load(1)
+    after = store.loop_reader.load(1)
     assert after is not None
     assert after.open_requests == 0
-    assert [row[2] for row in store.here.rows("whole_audit")] == ["ann"]
-    assert store.here.rows("PRAGMA user_version") == [(database.SCHEMA_VERSION,)]
+    assert [row[2] for row in store.loop_reader.rows("whole_audit")] == ["ann"]
+    assert store.loop_reader.rows("PRAGMA user_version") == [(database.SCHEMA_VERSION,)]
     store.close()
 
 
@@ -410,7 +410,7 @@ def test_every_situation_can_be_stored_and_read_back(tmp_path: Path, situation: 
     for request in story.requests.values():
         connection.execute(QUERIES["put_request"], tuple(request))
     store = open_store(tmp_path / "runs.db")
-    assert store.here.load(1) == story.state
+    assert store.loop_reader.load(1) == story.state
     store.close()
     connection.close()
 
@@ -425,7 +425,7 @@ def test_an_operation_that_is_refused_leaves_nothing(tmp_path: Path) -> None:
     store = open_store(tmp_path / "runs.db")
     group = commit(store, starting("run1"), refused, starting("run3"))
     assert [type(operation.error) for operation in group.operations] == [type(None), ValueError, type(None)]
-    assert [row[0] for row in store.here.rows("SELECT id FROM runs ORDER BY key")] == ["run1", "run3"]
+    assert [row[0] for row in store.loop_reader.rows("SELECT id FROM runs ORDER BY key")] == ["run1", "run3"]
     store.close()
 
 
@@ -464,9 +464,9 @@ def test_a_common_page_finds_its_rows_by_an_index(chosen: Filter | RequestFilter
         asked.append(sql)
         return True
 
-    store.here.reader.set_exec_trace(trace)
+    store.loop_reader.reader.set_exec_trace(trace)
     page = RunPage(chosen, 10, None, DIALECT) if isinstance(chosen, Filter) else RequestPage(chosen, 10, None, 0)
-    page.read(store.here)
+    page.read(store.loop_reader)
     store.close()
     page_sql = next(sql for sql in asked if "ORDER BY" in sql)
     assert any(line.startswith("SEARCH") and index in line for line in plan(page_sql)), plan(page_sql)

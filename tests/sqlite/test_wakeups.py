@@ -61,7 +61,7 @@ async def notices_a_writer(engine: EmbeddedEngine, path: Path, preparation: str)
     writer = await asyncio.create_subprocess_exec(sys.executable, "-c", code, path, stdin=pipe, stdout=pipe)
     try:
         await writer.stdout.readline()
-        assert engine.store.here.load(1) is not None
+        assert engine.store.loop_reader.load(1) is not None
         await until(lambda: engine.store.ids.run == 1)
     finally:
         writer.stdin.close()

@@ -411,7 +411,7 @@ async def test_a_reply_that_changes_on_replay_warns_once(first, later, count):
 
 
 def format_of(client, run):
-    return client._engine.store.here.find(run.id).format
+    return client._engine.store.loop_reader.find(run.id).format
 
 
 @ON_EACH_ROUTE

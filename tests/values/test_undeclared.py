@@ -64,13 +64,13 @@ async def test_such_a_value_keeps_old_workers_from_its_run(place, is_new):
     async with testing.connect() as client:
         execution = await anywhere.start(place, is_new, made(is_new and place == "input"))
         await execution.result
-        assert client._engine.store.here.load(1).format == (STABLE_REPLAY if is_new else FIRST_FORMAT)
+        assert client._engine.store.loop_reader.load(1).format == (STABLE_REPLAY if is_new else FIRST_FORMAT)
 
 
 async def test_bytes_keep_the_workers_of_0_3_from_their_run():
     async with testing.connect() as client:
         await (await anywhere.start("input", False, b"a")).result
-        assert client._engine.store.here.load(1).format == SAFE_RECOVERY
+        assert client._engine.store.loop_reader.load(1).format == SAFE_RECOVERY
 
 
 class Moment(datetime):

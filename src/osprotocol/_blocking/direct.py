@@ -59,7 +59,7 @@ class Started:
         if getattr(engine, "store", None) is not self._store:
             return None
         execution = Execution(engine, workflow)
-        execution._begin(StoredUpdate(self._store.here, self._state))
+        execution._begin(StoredUpdate(self._store.loop_reader, self._state))
         if not self._state.is_final:
             engine.router.watch(self._state.key, execution._on_update)
         deleted = (RunNotFoundError,) if self._state.is_final else ()

@@ -166,13 +166,13 @@ class ChangeRouter(Interest):
             if key in self._outdated:
                 self._rewind(key, change)
             elif key in self.listeners:
-                update = StoredUpdate(self._store.here, change.state, change.events)
+                update = StoredUpdate(self._store.loop_reader, change.state, change.events)
                 self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)
         self.wake_subscribers()
         self._worker.callbacks.on_changes(changes)
 
     def _rewind(self, key: int, change: Change) -> None:
-        update = StoredUpdate(self._store.here, change.state, change.events)
+        update = StoredUpdate(self._store.loop_reader, change.state, change.events)
         update.may_rewind = True
         self._outdated.discard(key)
         self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)

@@ -290,7 +290,7 @@ class EmbeddedEngine:
         if options is not None and options.connection is not None:
             state = await self._store_in_callers_transaction(defined, start, data, options)
             self.router.watch(state.key, listener)  # awaiting the run checks whether the caller has committed
-            return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
+            return StoredUpdate(self.store.loop_reader, self._cache_key(state), reply=state.id)
 
         store = partial(self._store_start, defined, start, options, who)  # a closure would add a cell for each
         # Add the listener as soon as the run is stored, so that it misses no change.
@@ -300,7 +300,7 @@ class EmbeddedEngine:
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
         self._cache_key(state)
-        return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
+        return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key, state), reply=state.id)
 
     def _prepare_start(self, workflow: Workflow[..., Any], options: RunOptions | None) -> None:
         """Let this process's worker get ready for the workflow, and reject functions that no worker would call."""
@@ -387,7 +387,7 @@ class EmbeddedEngine:
             force_sync=True,
             at_once=lambda stored: self.router.watch(stored.key, listener),
         )
-        return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
+        return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key, state), reply=state.id)
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)
@@ -430,7 +430,7 @@ class EmbeddedEngine:
             raise rejections[0]
         if isinstance(reply, RequestState):
             reply = wire_request(reply, state.id, state.workflow)
-        return StoredUpdate(self.store.here, state, reply=True if reply is None else reply)
+        return StoredUpdate(self.store.loop_reader, state, reply=True if reply is None else reply)
 
     def steer(self, run_ids: Sequence[str], command: c.Steering, find: Find = find_run) -> AsyncIterator[BulkResult]:
         self._check_open()
@@ -497,7 +497,7 @@ class EmbeddedEngine:
 
     def _note_schedules(self) -> None:
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
-            self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
+            self.timers.note(schedules.next_due(self.store.loop_reader.rows, self.clock.now()))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
@@ -523,8 +523,8 @@ class EmbeddedEngine:
         update = whole_update(reader, find_run(reader, run_id))
         if update.status.is_final:
             reader.require_durable()
-        if reader is not self.store.here:
-            update.keep(self.store.here)
+        if reader is not self.store.loop_reader:
+            update.keep(self.store.loop_reader)
         return update
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
@@ -547,8 +547,8 @@ class EmbeddedEngine:
 
     def recent_logs(self, run_id: str) -> list[str]:
         self._check_open()
-        key = self._key_by_id.get(run_id) or self._cache_key(find_run(self.store.here, run_id)).key
-        rows = self.store.here.rows_for_display("newest_logs", (key, limits.LOG_LINES_IN_MEMORY))
+        key = self._key_by_id.get(run_id) or self._cache_key(find_run(self.store.loop_reader, run_id)).key
+        rows = self.store.loop_reader.rows_for_display("newest_logs", (key, limits.LOG_LINES_IN_MEMORY))
         return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:

@@ -22,7 +22,7 @@ from psycopg.types.string import StrDumper
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._postgres.address import ESCAPES, Address
 from osprotocol._postgres.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
-from osprotocol._postgres.pipeline import Call, Dumped, Pipeline, Result
+from osprotocol._postgres.pipeline import Dumped, Pipeline, Result, SqlStatement
 from osprotocol._postgres.queries import Queries
 from osprotocol._postgres.settings import (
     KEPT_PLANS,
@@ -49,8 +49,8 @@ _GROWTH_CHECK_S = 0.1
 """How long a connection waits for answers, in all, between two checks of whether the tables have outgrown its plans."""
 _MOST_UNSENT_BYTES = 8 << 20
 """libpq copies what one round trip sends, and never shrinks that buffer."""
-_BEGIN = Call("BEGIN")
-_COMMIT = Call("COMMIT")
+_BEGIN = SqlStatement("BEGIN")
+_COMMIT = SqlStatement("COMMIT")
 _SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
 _OTHER_SERVER = "osprotocol.the_server_has_changed"
 """No such setting exists, so reading it fails the transaction."""
@@ -182,9 +182,9 @@ class Connection:
 
     def execute(self, sql: str, arguments: Sequence[object] = ()) -> Result:
         """Execute one statement of translated SQL."""
-        return self.execute_all(Call(sql, arguments))[0]
+        return self.execute_all(SqlStatement(sql, arguments))[0]
 
-    def execute_all(self, *calls: Call) -> list[Result]:
+    def execute_all(self, *calls: SqlStatement) -> list[Result]:
         """Execute statements in one round trip.
 
         Outside a transaction they are one of their own, which is repeated without timeouts if it is cancelled.
@@ -197,7 +197,7 @@ class Connection:
             log_repeat(self.shown, "statement", error)
             return self._alone(calls, NO_TIMEOUTS)
 
-    def defer(self, *calls: Call) -> None:
+    def defer(self, *calls: SqlStatement) -> None:
         """Add statements whose answers nobody needs to a transaction. They go with its next one, and may fail that."""
         self.begin()
         for dumped in [*map(self._pipeline.dump, calls)]:  # all or none, if an argument is rejected
@@ -206,7 +206,7 @@ class Connection:
             if self._unsent_bytes > _MOST_UNSENT_BYTES:
                 self._send_deferred()
 
-    def _exchange(self, calls: Sequence[Call], optional: int = 0) -> list[Result]:
+    def _exchange(self, calls: Sequence[SqlStatement], optional: int = 0) -> list[Result]:
         """Send statements after those that were deferred. The last few may be `optional`, and fail."""
         dumped = [self._pipeline.dump(call) for call in calls]
         deferred, self._unsent, self._unsent_bytes = self._unsent, [], 0
@@ -250,7 +250,7 @@ class Connection:
         finally:
             self._waits_for_standby = False
 
-    def _alone(self, calls: Sequence[Call], settings: dict[str, str]) -> list[Result]:
+    def _alone(self, calls: Sequence[SqlStatement], settings: dict[str, str]) -> list[Result]:
         """Execute statements in a transaction with these settings, in one round trip."""
         self._unsent = self._opening(self._mode, settings)
         try:
@@ -260,7 +260,7 @@ class Connection:
                 self.end("ROLLBACK")
             raise
 
-    def commit(self, last: Call | None, then: Call | None = None) -> tuple[Result | None, bool]:
+    def commit(self, last: SqlStatement | None, then: SqlStatement | None = None) -> tuple[Result | None, bool]:
         """Execute the last statement of a transaction, commit, and execute another one, all in one round trip.
 
         Returns the result of the first, and whether the other was executed: if that fails, the commit stands.
@@ -292,19 +292,19 @@ class Connection:
         opening = [f"BEGIN ISOLATION LEVEL {mode}"]
         if local:
             opening.append(set_config(local, is_local=True) + self._server_check)
-        return [self._pipeline.dump(Call(sql)) for sql in opening]
+        return [self._pipeline.dump(SqlStatement(sql)) for sql in opening]
 
     def rows(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """The rows of a named query, or of SQL made by `pages`."""
-        return self.execute_all(Call(self._queries[query], arguments))[0].rows
+        return self.execute_all(SqlStatement(self._queries[query], arguments))[0].rows
 
     def rows_of_all(self, needs: Iterable[tuple[str, Sequence[object]]]) -> list[list[tuple[Any, ...]]]:
         """The `rows` of several queries, in one round trip."""
         return [one.rows for one in self.execute_all(*(self.call(query, *arguments) for query, arguments in needs))]
 
-    def call(self, query: str, *arguments: object) -> Call:
+    def call(self, query: str, *arguments: object) -> SqlStatement:
         """A named query, for `execute_all`."""
-        return Call(self._queries[query], arguments)
+        return SqlStatement(self._queries[query], arguments)
 
     @contextlib.contextmanager
     def stream(self, query: str, at_once: int) -> Iterator[Iterator[tuple[Any, ...]]]:
@@ -376,7 +376,7 @@ class Connection:
         except BaseException:
             self._unsent = []
             if not self.is_lost:
-                self.execute_all(Call("ROLLBACK TO inner_part"), Call("RELEASE inner_part"))
+                self.execute_all(SqlStatement("ROLLBACK TO inner_part"), SqlStatement("RELEASE inner_part"))
             raise
 
     @contextlib.contextmanager

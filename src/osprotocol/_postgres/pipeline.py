@@ -21,7 +21,7 @@ _Form = tuple[str, tuple[int, ...]]
 """SQL, and the types of its arguments."""
 
 
-class Call(NamedTuple):
+class SqlStatement(NamedTuple):
     """One statement with its arguments."""
 
     sql: str
@@ -102,7 +102,7 @@ class Pipeline:
         if is_unread and (answer := self._receive()[0]).status != _DONE:
             raise psycopg.OperationalError(str(errors.error_from_result(answer)))
 
-    def dump(self, call: Call) -> Dumped:
+    def dump(self, call: SqlStatement) -> Dumped:
         """Convert the arguments of a statement."""
         if isinstance(call.arguments, Binary) or not call.arguments:
             return (call.sql, ()), call.arguments, [1] * len(call.arguments)

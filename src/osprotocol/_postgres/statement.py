@@ -1,4 +1,4 @@
-"""`Statement`: all rows of a commit in one, so that a commit is one round trip and one sync."""
+"""`CommitStatement`: all rows of a commit in one, so that a commit is one round trip and one sync."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from osprotocol._lifecycle.state import (
     reader_of,
 )
 from osprotocol._postgres.arrays import cells, numbers, texts
-from osprotocol._postgres.pipeline import Binary, Call
+from osprotocol._postgres.pipeline import Binary, SqlStatement
 from osprotocol._postgres.queries import QUERIES, with_schema
 from osprotocol._store.altered import Altered
 from osprotocol._store.queries import read_queries
@@ -94,7 +94,7 @@ _OTHERS = {
 }
 
 
-class Statement:
+class CommitStatement:
     """Collects rows and gives SQL and arguments for all of them.
 
     Args:
@@ -148,7 +148,7 @@ class Statement:
         """Nothing was added."""
         return not self._parts
 
-    def finished(self, schema: str, unless: tuple[str, ...] | None, *, is_synced: bool) -> Call:
+    def finished(self, schema: str, unless: tuple[str, ...] | None, *, is_synced: bool) -> SqlStatement:
         """The statement, which returns no row if it has written nothing.
 
         Args:
@@ -159,7 +159,7 @@ class Statement:
         sql = _sql_of(tuple(self._parts), schema, unless[0] if unless else None, is_synced, bool(self._still))
         first = [argument.encode() for argument in unless[1:]] if unless else []
         still = [numbers(self._still)] if self._still else []
-        return Call(sql, Binary([*first, *self._arguments, *cells([self._known], [True]), *still]))
+        return SqlStatement(sql, Binary([*first, *self._arguments, *cells([self._known], [True]), *still]))
 
 
 @cache

@@ -31,7 +31,7 @@ from osprotocol._postgres.keys import Keys
 from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.migrations import migrate
 from osprotocol._postgres.notify_payload import NotifyPayload
-from osprotocol._postgres.pipeline import Binary, Call, Result
+from osprotocol._postgres.pipeline import Binary, Result, SqlStatement
 from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.settings import NO_TIMEOUTS, idle_timeout_after
@@ -93,7 +93,7 @@ class Store(Follower):
         first = open_first_connection(self._new_connection, self._set_up)
         self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
         self._writers = WriteConnections(self._failover.watched(first), self._failover.reconnect)
-        self.here = self._new_reader(self._failover.connect)
+        self.loop_reader = self._new_reader(self._failover.connect)
         self._caller_commits = CallerCommits(
             self._failover.connect,
             # A process that listens must hear them too, and it ignores what its write connections send.
@@ -326,14 +326,14 @@ class Store(Follower):
         return None if is_notified else payload
 
     def _commit_and_notify(
-        self, connection: Connection, last: Call | None, payload: NotifyPayload
+        self, connection: Connection, last: SqlStatement | None, payload: NotifyPayload
     ) -> tuple[Result | None, bool]:
         earlier, is_notified = self._listener.take_unsent(), False
         try:
             if earlier is not None:
                 payload.add(earlier)
             arguments = Binary([self._channel.encode(), texts([*payload.texts()])])
-            written, is_notified = connection.commit(last, Call(self._queries["ring"], arguments))
+            written, is_notified = connection.commit(last, SqlStatement(self._queries["ring"], arguments))
         finally:
             if earlier is not None and not is_notified:
                 self._listener.send(earlier)
@@ -379,7 +379,7 @@ class Store(Follower):
             self.has_external_commits = True
         if self.heartbeat.revision != revision and self.owner is not None:
             self.wake_readers()
-        used = sorted((one for one in self._readings if one is not self.here), key=attrgetter("used_at"))
+        used = sorted((one for one in self._readings if one is not self.loop_reader), key=attrgetter("used_at"))
         for reader in used[:-1]:
             reader.release_if_idle()
         self._writers.close_spare()

@@ -65,10 +65,10 @@ async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[R
         engine = EmbeddedEngine(copy, backend=SqliteBackend(), durability="off")
         try:
             last = 0
-            while found := engine.store.here.rows("unfinished_runs", (last, workflow, limits.PAGE_SIZE)):
+            while found := engine.store.loop_reader.rows("unfinished_runs", (last, workflow, limits.PAGE_SIZE)):
                 for last, run_id, name in found:
                     try:
-                        state = engine.store.here.load(last)
+                        state = engine.store.loop_reader.load(last)
                         assert state is not None, "nobody else has the copy"
                         yield await _check_run(engine.worker, state)
                     except OSProtocolError as error:  # this run is damaged; the others are still checked
@@ -90,7 +90,7 @@ async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     if workflow is None:
         advice = f"if you renamed the function, write @workflow(name={state.workflow!r}) or @task(name=...)"
         return ReplayResult(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
-    rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
+    rows = worker.store.loop_reader.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
         run = killed = await rehearse(worker, workflow, state, events)

@@ -154,8 +154,8 @@ class Store:
                 warn_of_restate_copy(connection, path)
                 self._files = self._find_files()
                 self._folder = self._look_at_folder()
-                self.here = SqliteReader(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
-                with closed_on_error(self.here.reader):
+                self.loop_reader = SqliteReader(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
+                with closed_on_error(self.loop_reader.reader):
                     self._writer = connection
                     self._notice(connection)
             except BaseException:
@@ -234,8 +234,8 @@ class Store:
                 return
             self._closed = True
             self._end_turn()
-            last = self._writer or self.here.reader
-            for connection in (self.here.reader, *(reader.reader for reader in self.readings)):
+            last = self._writer or self.loop_reader.reader
+            for connection in (self.loop_reader.reader, *(reader.reader for reader in self.readings)):
                 if connection is not last:
                     give_up(connection)
             with self.locks.released():

@@ -191,12 +191,12 @@ class Store(Protocol):
         """The database file; None for a server."""
 
     @property
-    def here(self) -> Reader:
+    def loop_reader(self) -> Reader:
         """The reader for queries on the event loop itself."""
 
     @property
     def is_local(self) -> bool:
-        """Whether a query on `here` takes microseconds. If not, `here` is only for rare queries."""
+        """Whether a query on `loop_reader` takes microseconds. If not, that reader is only for rare queries."""
 
     @property
     def is_contended(self) -> bool:

@@ -58,7 +58,7 @@ class ReaderPool:
     async def read_small(self, query: Callable[[Reader], T], needs: Sequence[Need] | None = None) -> T:
         """As `read`, for a read of a few rows. Where that takes microseconds, it runs at once on the event loop."""
         if self._store.is_local:
-            return query(self._store.here)
+            return query(self._store.loop_reader)
         return await self._enqueue(query, needs)
 
     def read_later(
@@ -90,7 +90,7 @@ class ReaderPool:
             self._enqueue(query, needs).add_done_callback(done)
             return
         try:
-            found = query(self._store.here)
+            found = query(self._store.loop_reader)
         except OSProtocolError as error:
             failed(error)
         else:

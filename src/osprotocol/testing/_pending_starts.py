@@ -262,7 +262,7 @@ class _StoreOfEngine:
     async def join_within(self, connection: object, start: Start, quota: Quota) -> tuple[int, str] | None:
         """Decide as the query ``joined`` does on PostgreSQL, which also sees the runs of the caller's transaction."""
         identity, now = (await self._starts.find_transaction(connection)).identity, self._engine.clock.now()
-        rows = self._engine.store.here.rows
+        rows = self._engine.store.loop_reader.rows
         active = rows(_ACTIVE_RUNS, (start.line, now))
         for pending in self._starts.in_progress(lambda held: held.line == start.line and overflow.is_due(held, now)):
             if pending.transaction.identity == identity:

@@ -336,7 +336,9 @@ class Trial:
             (Spot(self.notes.runs.get(state.id, ""), request.position or ""), request)
             for state in self.states.values()
             if state.open_requests
-            for request in map(RequestState._make, self.engine.store.here.rows("open_requests", (state.key, None)))
+            for request in map(
+                RequestState._make, self.engine.store.loop_reader.rows("open_requests", (state.key, None))
+            )
         ]
         return sorted(found, key=lambda pair: (pair[1].opened_at, [(len(part), part) for part in pair[0]]))
 

@@ -46,7 +46,7 @@ class _Activity:
             return False
         if self._backend._closed or not engine._is_interested():
             return True
-        newest = self._backend.store.here.rows("newest_events", (1,))
+        newest = self._backend.store.loop_reader.rows("newest_events", (1,))
         return engine.stream.is_open and (not newest or engine.stream.position >= newest[0][0])
 
     @property

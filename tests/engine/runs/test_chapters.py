@@ -81,7 +81,7 @@ async def check_the_past(client: testing.VirtualClient, monkeypatch: pytest.Monk
     for number in range(60):
         await execution.send("word", f"{number}")
         await client.clock.settle()
-    here = engine_of(client).store.here
+    here = engine_of(client).store.loop_reader
     numbers = [number for (number,) in here.rows("SELECT number FROM journal WHERE run > 0 ORDER BY number")]
     assert numbers[0] == 1
     assert numbers[1:] == list(range(numbers[1], numbers[-1] + 1))
@@ -99,7 +99,7 @@ async def check_large_values(client: testing.VirtualClient, monkeypatch: pytest.
     monkeypatch.setattr(chapters, "_AT_ONCE", 10)
     execution = await client.create_run(pages, 1, "1" * 70_000).start()
     assert await execution.result == 60
-    [(kept,)] = engine_of(client).store.here.rows("SELECT count(DISTINCT digest) FROM large_values")
+    [(kept,)] = engine_of(client).store.loop_reader.rows("SELECT count(DISTINCT digest) FROM large_values")
     assert 10 < kept < 25
 
 
@@ -173,7 +173,7 @@ async def test_a_loop_without_end_takes_no_memory(monkeypatch: pytest.MonkeyPatc
         tracemalloc.stop()
         assert grown < 50_000
         assert len(engine_of(client).worker.attempts) <= 1
-        assert engine_of(client).store.here.rows("SELECT count(*) FROM journal") < [(400,)]
+        assert engine_of(client).store.loop_reader.rows("SELECT count(*) FROM journal") < [(400,)]
         assert execution.status is RunStatus.IN_PROGRESS
         await execution.cancel(graceful=False)
 

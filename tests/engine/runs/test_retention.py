@@ -12,7 +12,7 @@ from tests.store.stores import sqlite_of
 
 
 def found_in(client):
-    rows = engine_of(client).store.here.rows
+    rows = engine_of(client).store.loop_reader.rows
     tables = [name for (name,) in rows("SELECT name FROM sqlite_schema WHERE type = 'table'")]
     return tables_with_the_name({name: rows(f"SELECT * FROM {name}") for name in tables})
 
@@ -135,7 +135,9 @@ async def test_the_same_reason_has_another_digest_each_time():
     async with testing.connect(autojump=False) as client:
         await decided(client)
         await decided(client)
-        digests = engine_of(client).store.here.rows("SELECT detail ->> 'textDigest' FROM audit WHERE request <> ''")
+        digests = engine_of(client).store.loop_reader.rows(
+            "SELECT detail ->> 'textDigest' FROM audit WHERE request <> ''"
+        )
         assert len(set(digests)) == 2
 
 

@@ -65,7 +65,7 @@ async def test_pruned_ticks_at_equal_distances_share_one_row() -> None:
         for _ in range(2):
             await client.clock.advance(305)
             assert await client.prune(older_than=timedelta(0)) == 5
-        assert len(client._engine.store.here.rows("deleted_ticks_between", ("often", 0, 2**62))) == 1
+        assert len(client._engine.store.loop_reader.rows("deleted_ticks_between", ("often", 0, 2**62))) == 1
 
 
 @pytest.mark.parametrize("always_park", [False, True])

@@ -65,7 +65,7 @@ async def test_a_search_without_a_match_reads_no_older_runs(tmp_path, monkeypatc
 
     def read(engine):
         page = lists.RunPage(Filter(arguments="4711", started_after=since[-1]), 50, None, engine.store.dialect)
-        while not page.read(engine.store.here):
+        while not page.read(engine.store.loop_reader):
             pass
 
     assert await growth(tmp_path, fill, read) < 1.1

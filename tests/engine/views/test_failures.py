@@ -187,11 +187,11 @@ def test_what_is_counted_is_found_by_an_index(tmp_path: Any) -> None:
         asked.append(sql)
         return True
 
-    store.here.reader.set_exec_trace(trace)
+    store.loop_reader.reader.set_exec_trace(trace)
     chosen = Filter(ended_after=datetime(2026, 1, 1, tzinfo=UTC))
     now = 2 * 10**15
-    failures.histogram(store.here, chosen, 48, DIALECT, now)
-    failures.failures(store.here, chosen, 48, DIALECT, now)
+    failures.histogram(store.loop_reader, chosen, 48, DIALECT, now)
+    failures.failures(store.loop_reader, chosen, 48, DIALECT, now)
     store.close()
     counted, failed = asked
     assert any("SEARCH r USING COVERING INDEX runs_ended" in line for line in plan(counted)), plan(counted)

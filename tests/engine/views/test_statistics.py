@@ -200,10 +200,10 @@ async def test_counting_keeps_no_commit_from_leaving_the_log(tmp_path: Path) -> 
         await client.statistics()
         await (await client.create_run(quick).start()).wait()
         await engine.writer.drain()
-        sqlite_of(engine).here.reader.set_busy_timeout(0)
+        sqlite_of(engine).loop_reader.reader.set_busy_timeout(0)
         busy, _, _ = (
             sqlite_of(engine)
-            .here.reader.execute("PRAGMA query_only = 0; PRAGMA wal_checkpoint(TRUNCATE)")
+            .loop_reader.reader.execute("PRAGMA query_only = 0; PRAGMA wal_checkpoint(TRUNCATE)")
             .fetchall()[0]
         )
         assert busy == 0
@@ -268,17 +268,17 @@ async def test_a_database_that_works_has_no_problems(tmp_path: Path) -> None:
     """However often one asks, it does not grow."""
     async with opened(tmp_path) as (client, engine, _):
         assert await engine.problems() == []
-        pages = engine.store.here.rows("PRAGMA page_count")
+        pages = engine.store.loop_reader.rows("PRAGMA page_count")
         for _ in range(20):
             assert await engine.problems() == []
-        assert engine.store.here.rows("PRAGMA page_count") == pages
+        assert engine.store.loop_reader.rows("PRAGMA page_count") == pages
         assert await (await client.create_run(quick).start()).result == 1
 
 
 async def test_a_full_disk_is_a_problem_until_there_is_space(tmp_path: Path) -> None:
     """It is named as such. A worker's own commit could meet the limit first."""
     async with opened(tmp_path, worker=False) as (_, engine, _clock):
-        [(pages,)] = engine.store.here.rows("PRAGMA page_count")
+        [(pages,)] = engine.store.loop_reader.rows("PRAGMA page_count")
         sqlite_of(engine)._connected().execute(f"PRAGMA max_page_count = {pages}")
         [problem] = await engine.problems()
         assert "the disk is full" in problem
@@ -317,4 +317,4 @@ async def test_messages_do_not_count_as_answers_of_people(tmp_path: Path) -> Non
         await clock.advance(2 * HOUR)
         found = await counted(engine)
         assert (found.median_wait_ms, found.open_requests) == (None, 1)
-        assert count_decisions(engine.store.here, engine.clock.now()) == ({}, 1)
+        assert count_decisions(engine.store.loop_reader, engine.clock.now()) == ({}, 1)

@@ -168,12 +168,12 @@ async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monk
     async with testing.connect(autojump=False) as client:
         execution = await batch.start(3)
         await client.clock.settle()
-        read, shown = [], type(client._engine.store.here).rows_for_display
+        read, shown = [], type(client._engine.store.loop_reader).rows_for_display
         request = (await client.requests(limit=1)).items[0]
         client._engine.notices.on_wait = None  # the test kit looks for itself
         result = asyncio.create_task(execution.result())
         noting = lambda self, query, *rest: read.append(query) or shown(self, query, *rest)  # noqa: E731
-        monkeypatch.setattr(type(client._engine.store.here), "rows_for_display", noting)
+        monkeypatch.setattr(type(client._engine.store.loop_reader), "rows_for_display", noting)
         await request.approve(by="ann")
         await client.clock.settle()
         result.cancel()

@@ -118,7 +118,7 @@ class RecordedStore(MortalStore):
         before = self.commits
         group = super().commit(operations)
         if self.commits > before:
-            self.recording.committed(self.here.reader)
+            self.recording.committed(self.loop_reader.reader)
         return group
 
 
@@ -152,7 +152,7 @@ class RecordedEngine(EmbeddedEngine):
 
     async def backup(self, target: Path) -> None:
         with closing(apsw.Connection(":memory:")) as copy:
-            with copy.backup("main", self.store.here.reader, "main") as copying:
+            with copy.backup("main", self.store.loop_reader.reader, "main") as copying:
                 copying.step()
             mark_as_backup(
                 lambda name, *values: copy.execute(QUERIES[name], values).fetchall(), self.store.path, self.clock.now()
@@ -212,7 +212,7 @@ class RecordedMachine(MortalMachine):
         store = RecordedStore(path, clock, durability, vfs)
         store.life, store.recording, store.pages = self._recorded, self._recorded.recording, self._recorded.pages
         store._connected().execute(f"PRAGMA wal_autocheckpoint = {store.pages}")
-        store.recording.committed(store.here.reader)
+        store.recording.committed(store.loop_reader.reader)
         return store
 
 

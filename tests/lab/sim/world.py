@@ -162,7 +162,11 @@ class World:
         while self._deferred:
             store = self._deferred.pop()
             store._closed = True
-            for connection in (store._writer, store.here.reader, *(reading.reader for reading in store.readings)):
+            for connection in (
+                store._writer,
+                store.loop_reader.reader,
+                *(reading.reader for reading in store.readings),
+            ):
                 if connection is not None:
                     connection.close(True)
 

@@ -59,7 +59,7 @@ async def mixed(ctx: Context) -> None:
 
 
 def count(client, table="parts"):
-    [(rows,)] = client._engine.store.here.rows(f"SELECT count(*) FROM {table}")
+    [(rows,)] = client._engine.store.loop_reader.rows(f"SELECT count(*) FROM {table}")
     return rows
 
 

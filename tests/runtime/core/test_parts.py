@@ -72,7 +72,7 @@ def engine_of(client: Client) -> EmbeddedEngine:
 
 def stored(client: Client) -> int:
     """How many rows the table has."""
-    return int(engine_of(client).store.here.rows("SELECT count(*) FROM parts")[0][0])
+    return int(engine_of(client).store.loop_reader.rows("SELECT count(*) FROM parts")[0][0])
 
 
 async def test_a_slow_reader_misses_the_oldest_parts(

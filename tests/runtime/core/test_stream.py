@@ -27,7 +27,7 @@ async def saying(ctx: Context, steps: list[list[Any]]) -> None:
 
 def sizes(client: Client) -> list[int]:
     assert isinstance(client._engine, EmbeddedEngine)
-    return [size for (size,) in client._engine.store.here.rows("SELECT size FROM kept_parts")]
+    return [size for (size,) in client._engine.store.loop_reader.rows("SELECT size FROM kept_parts")]
 
 
 async def test_the_parts_of_many_steps_share_a_row_that_prune_deletes(tmp_path: Path) -> None:
@@ -113,5 +113,5 @@ async def test_a_discard_outlives_the_parts_that_are_not_kept(tmp_path: Path, mo
         assert isinstance(engine, EmbeddedEngine)
         [first] = await read(execution := await flow.start(), count=1)
         is_read.set()
-        await until(lambda: not engine.store.here.rows("SELECT 1 FROM parts WHERE attempt = 1"))
+        await until(lambda: not engine.store.loop_reader.rows("SELECT 1 FROM parts WHERE attempt = 1"))
         assert told(await read(execution, first.cursor)) == ["gap", "discard", "end"]

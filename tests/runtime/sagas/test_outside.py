@@ -213,7 +213,7 @@ async def test_pages_of_steps_agree_with_the_whole_list(client):
     state = await client._engine.find(run.id)
     found, cursor = [], "0"
     while cursor is not None:
-        page = step_page(client._engine.store.here, state, int(cursor), 1)
+        page = step_page(client._engine.store.loop_reader, state, int(cursor), 1)
         found += page.items
         cursor = page.next_cursor
     assert found == await run.steps()

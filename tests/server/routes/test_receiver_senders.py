@@ -187,7 +187,7 @@ async def callback_url(made: World) -> str:
 
 
 def messages(made: World) -> list[Any]:
-    return [json.loads(value) for (value,) in made.services.engine.store.here.rows("SELECT value FROM messages")]
+    return [json.loads(value) for (value,) in made.services.engine.store.loop_reader.rows("SELECT value FROM messages")]
 
 
 async def test_a_callback_url_answers_handshakes_without_a_message() -> None:

@@ -108,7 +108,7 @@ async def test_a_delivery_that_is_not_signed_by_the_service_is_refused(scheme: s
         wrong += [] if scheme == "github" else [SIGN[scheme](body, now - 301), SIGN[scheme](body, now + 301)]
         answers = [await deliver(made, headers, body) for headers in wrong]
         assert {(one.status_code, one.json()["code"]) for one in answers} == {(401, "invalid-signature")}
-        assert made.services.engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
+        assert made.services.engine.store.loop_reader.rows("SELECT count(*) FROM messages") == [(0,)]
 
 
 @pytest.mark.parametrize(("prefix", "size"), [("svix", 24), ("webhook", 25), ("webhook", 32)])
@@ -169,7 +169,7 @@ async def test_nobody_else_finds_such_a_url() -> None:
         for other in (url[:-1], url.replace("printed", "bound"), url.replace(run.id, "1" * 20), url.split("?")[0]):
             assert (await call(made, other, b"{}")).json()["code"] == "invalid-signature"
         assert (await call(made, url, b"{")).status_code == 422
-        assert made.services.engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
+        assert made.services.engine.store.loop_reader.rows("SELECT count(*) FROM messages") == [(0,)]
 
 
 async def test_without_a_server_a_step_gets_no_callback_url() -> None:

@@ -25,7 +25,7 @@ async def test_the_secret_is_in_the_first_answer_alone() -> None:
         assert rotated != first.json()["secret"]
         listed = await call(made, "admin", "GET", "/webhooks")
         assert "whsec_" not in listed.text
-        kept = made.services.engine.store.here.rows("SELECT body FROM replies")
+        kept = made.services.engine.store.loop_reader.rows("SELECT body FROM replies")
         assert "whsec_" not in str(kept)
 
 

@@ -75,7 +75,7 @@ async def test_a_link_is_stored_as_a_hash(tmp_path: Path) -> None:
         code = await services.links.create_answer("ann", request)
         link = await services.links.find_answer(code, request)
         assert link is not None
-        assert code not in repr(services.engine.store.here.rows("SELECT * FROM links"))
+        assert code not in repr(services.engine.store.loop_reader.rows("SELECT * FROM links"))
         assert code not in repr(await services.audit_log.entries())
         assert await services.links.find_answer(link.id, request) is None
         newest = (await services.audit_log.entries(limit=1))[0]
@@ -147,4 +147,4 @@ async def test_old_links_are_removed_with_the_next_one(tmp_path: Path) -> None:
         for _ in range(3):
             await services.links.create_answer("ann", request)
             await clock.advance(8 * DAY)
-        assert services.engine.store.here.rows("SELECT count(*) FROM links") == [(1,)]
+        assert services.engine.store.loop_reader.rows("SELECT count(*) FROM links") == [(1,)]

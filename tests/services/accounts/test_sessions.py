@@ -99,8 +99,8 @@ async def test_sessions_that_expired_are_removed(tmp_path: Path) -> None:
             await services.sessions.open("ann", ahead(services))
             await services.links.create_sign_in("ann", ahead(services))
             await clock.advance(timedelta(days=2))
-        assert services.engine.store.here.rows("SELECT count(*) FROM sessions") == [(1,)]
-        assert services.engine.store.here.rows("SELECT count(*) FROM links") == [(1,)]
+        assert services.engine.store.loop_reader.rows("SELECT count(*) FROM sessions") == [(1,)]
+        assert services.engine.store.loop_reader.rows("SELECT count(*) FROM links") == [(1,)]
 
 
 # ---------------------------------------------------------------------------- links
@@ -174,7 +174,7 @@ async def test_an_answer_is_kept_for_a_day(tmp_path: Path) -> None:
         await clock.advance(timedelta(hours=1))
         assert await services.idempotency.find_response("k") is None
         await services.idempotency.store_response("other", "d", 200, "x")
-        assert services.engine.store.here.rows("SELECT key FROM replies") == [("other",)]
+        assert services.engine.store.loop_reader.rows("SELECT key FROM replies") == [("other",)]
 
 
 async def test_an_answer_does_not_replace_another_requests(tmp_path: Path) -> None:

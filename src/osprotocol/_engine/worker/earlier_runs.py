@@ -35,7 +35,7 @@ class EarlierRuns:
         has_begun = state.epoch > 1 or state.parent is not None
         if has_begun and state.created_at < self._since:
             with worker.errors.guard("cannot tell which earlier run continues"):
-                root = [state, *ancestors(state, worker.store.here.load)][-1]
+                root = [state, *ancestors(state, worker.store.loop_reader.load)][-1]
                 self._workflow_by_run[root.id] = root.workflow
                 self._warn()
         return self._make_attempt(worker, workflow, state, history)

@@ -227,7 +227,10 @@ class Membership:
     def _notice_pauses(self) -> None:
         """Let a worker that commits nothing see a pause or its end. On a server, these change the `revision`."""
         with self._worker.errors.guard("cannot read which queues and workflows are paused"):
-            if not self._store.is_local or scalar(self._store.here.rows("pauses")) != self._worker.claimer.pauses.text:
+            if (
+                not self._store.is_local
+                or scalar(self._store.loop_reader.rows("pauses")) != self._worker.claimer.pauses.text
+            ):
                 self._worker.claimer.reread_pauses()
 
     def _write(self, query: str, *values: int | str) -> None:
@@ -324,7 +327,7 @@ class Membership:
 async def _query(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
     """Return the rows of a query. A server is queried through the writer, so a worker needs no read connection."""
     if store.is_local:
-        return store.here.rows_for_display(query, arguments)
+        return store.loop_reader.rows_for_display(query, arguments)
     return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
 
 

@@ -420,7 +420,7 @@ class Worker:
 
     def _check_pause(self, attempt: Attempt) -> bool:
         with contextlib.suppress(Unwind):  # the store has failed, so the run is no longer ours
-            load = partial(attempt.journal.read, self.store.here.load)
+            load = partial(attempt.journal.read, self.store.loop_reader.load)
             attempt.gate.hold("queue", self.claimer.is_paused(attempt.claim.state, load))
         return "queue" in attempt.gate.holds
 

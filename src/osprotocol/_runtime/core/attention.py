@@ -21,7 +21,7 @@ from osprotocol._values.json import encode
 
 def untried_codes(claim: Claim, history: History, for_input: bool) -> set[str]:
     """Read the code versions with which other workers would execute a run, and which have not mismatched."""
-    worker, reader, tried = claim.owner, claim.owner.store.here, history.mismatched_codes
+    worker, reader, tried = claim.owner, claim.owner.store.loop_reader, history.mismatched_codes
     living = reader.rows("living_workers")
     found = definitions_elsewhere(living, worker.key, claim.state, reader.load, worker.clock.now())
     if for_input:

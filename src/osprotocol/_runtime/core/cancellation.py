@@ -229,7 +229,7 @@ class Cancellation:
                 quota = None if state.line is None else parse_policy(state.policy).quota
                 if quota is not None and quota.runs is not None:
                     return True
-                load = self._claim.owner.store.here.load
+                load = self._claim.owner.store.loop_reader.load
                 state = None if state.parent is None else self._journal.read(load, state.parent)
         return False
 
@@ -263,7 +263,7 @@ class Cancellation:
         self._scheduler.listen(position, lambda _: self.remove(straggler) if position in answered else None)
 
     def _end_of_wait_for(self, run_id: str, since: int) -> int:
-        child = self._journal.read(self._claim.owner.store.here.find, run_id)
+        child = self._journal.read(self._claim.owner.store.loop_reader.find, run_id)
         return 0 if child is None else self.clock.end_of_wait_for(child, since)
 
     def add_hosted(self, position: str) -> Straggler:

@@ -88,7 +88,7 @@ async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
 def fetch_now(attempt: Attempt, text: str) -> str:
     """Return the text of a record with its large value, and block the loop meanwhile."""
     store = attempt.worker.store
-    return text if large_value_in(text) is None else attempt.journal.read(lambda: _read_large(text, store.here))
+    return text if large_value_in(text) is None else attempt.journal.read(lambda: _read_large(text, store.loop_reader))
 
 
 def _read_large(text: str, reader: Reader) -> Large:

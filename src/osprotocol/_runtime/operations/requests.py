@@ -96,7 +96,7 @@ class RequestCall(OperationCall):
 
     def _digests(self, recorded: Recorded, parts: Callable[[Any], tuple[Any, ...]] = tuple) -> Iterable[str]:
         """Return the digests that a record with these rules may have."""
-        rows = partial(self.attempt.journal.read, lambda *query: self.attempt.worker.store.here.rows(*query))
+        rows = partial(self.attempt.journal.read, lambda *query: self.attempt.worker.store.loop_reader.rows(*query))
         return (arguments_digest(parts(one), {}) for one in orders_of(self.rules, self.config, recorded.begun, rows))
 
     def continues(self, carried: Recorded) -> bool:

@@ -109,6 +109,6 @@ def _stored_input(attempt: Attempt, recorded: Recorded) -> tuple[str, str] | Non
 
 def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
     """Return the JSON of a run's input and its digest, or None if the run was deleted."""
-    state = store.here.find(run_id)
-    data = None if state is None else read_input(store.here.rows, state.key)
+    state = store.loop_reader.find(run_id)
+    data = None if state is None else read_input(store.loop_reader.rows, state.key)
     return None if state is None or data is None else (data.decode(), state.input_digest)

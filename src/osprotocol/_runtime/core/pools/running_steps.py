@@ -274,7 +274,7 @@ class RunningStep(CurrentStep):
 
         def read() -> None:
             try:
-                url.set_result(callback_urls.url_for(worker.store.here, key, name))
+                url.set_result(callback_urls.url_for(worker.store.loop_reader, key, name))
             except OSProtocolError as error:
                 url.set_exception(error)
 

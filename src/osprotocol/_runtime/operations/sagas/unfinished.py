@@ -60,7 +60,9 @@ class UnfinishedWork:
         attempt = self._attempt
         if worker == attempt.worker.key:
             return True
-        return any(row[0] == worker for row in attempt.journal.read(attempt.worker.store.here.rows, "living_workers"))
+        return any(
+            row[0] == worker for row in attempt.journal.read(attempt.worker.store.loop_reader.rows, "living_workers")
+        )
 
     def children_in(self, block: Block) -> list[Work]:
         """Return the unfinished child runs of a block."""
@@ -75,7 +77,7 @@ class UnfinishedWork:
         return [child for child in children if child.position.startswith(block.body)]
 
     def _read_children(self) -> None:
-        reader = self._attempt.worker.store.here
+        reader = self._attempt.worker.store.loop_reader
         self._children_by_group = {}
         for (key,) in reader.rows("children", (self._attempt.claim.key,)):
             if key not in self._child_by_key:
@@ -106,7 +108,7 @@ class UnfinishedWork:
         attempt = self._attempt
         if work.child is None or attempt.cancellation.clock.is_set_by_program:
             return False
-        child = attempt.journal.read(attempt.worker.store.here.load, work.child)
+        child = attempt.journal.read(attempt.worker.store.loop_reader.load, work.child)
         if child is None or child.is_final:
             return True  # the news is on its way
         return not child.open_requests and (child.owner is not None or child.saga is not None)
