@@ -7,7 +7,7 @@ import pytest
 from tests.files import ROOT, own_files
 
 SRC = ROOT / "src" / "osprotocol"
-CORE = ("_runtime/", "_engine/", "_lifecycle/", "_store/", "_values/serialization/")
+CORE = ("_runtime/", "_introspection/", "_engine/", "_lifecycle/", "_store/", "_values/serialization/")
 LIMIT_IN_CORE = 20
 LIMIT_ELSEWHERE = 25
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)

@@ -14,7 +14,7 @@ import pyarrow as pa
 import pytest
 
 from osprotocol import testing
-from osprotocol._definition.lambdas import lambdas_in
+from osprotocol._introspection.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.stored.fingerprints import Fingerprint, IdentityDigests
 from osprotocol._values.tagged.data import class_named

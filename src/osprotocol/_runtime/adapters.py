@@ -20,13 +20,13 @@ from typing import Any, NamedTuple, NoReturn, Protocol, TypeVar
 
 from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.retry_after import delay_us_of
+from osprotocol._introspection.call_sites import called
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import after, group_of
 from osprotocol._lifecycle.spending import is_limited
-from osprotocol._runtime.call_sites import called
+from osprotocol._runtime.callback_variables import Variables, VariableSearch
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.calls.describe import TOPIC, Arguments, Scope
-from osprotocol._runtime.closures import Variables, VariableSearch
 from osprotocol._runtime.compat.old_journals import counts_draws
 from osprotocol._runtime.compat.old_tool_calls import LoneVerdicts, has_old_try, has_only_verdicts_after
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt

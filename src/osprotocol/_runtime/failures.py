@@ -2,22 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
-import concurrent.futures
-import os
 import re
 import traceback
 from collections.abc import Callable, Sequence
-from types import FrameType
 from typing import Any
 
 from osprotocol._foundation import debugger, limits
-from osprotocol._foundation.packages import module_of
+from osprotocol._introspection.user_code import is_users_frame
 from osprotocol.errors import RecordedTraceback, TerminalError
 
-_PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
-_DRIVERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for module in (asyncio, concurrent.futures))
-_RUNNING_MODULES = ("osprotocol.", "asyncio.", "concurrent.futures.")
 _MEMBERS = 5
 _NAMED_ITEMS = 5
 """The most failed items that one error names."""
@@ -28,16 +21,6 @@ _FAILED_ITEMS = "__osp_items__"
 _RECORDED = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
 # What was recorded is a traceback already: its own heading would only stand in the way, also inside of a group.
 _HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
-
-
-def is_users_frame(frame: FrameType) -> bool:
-    """Return whether a frame belongs to a user, or a library of theirs, and not to what runs their code."""
-    return not f"{module_of(frame)}.".startswith(_RUNNING_MODULES)
-
-
-def is_users(file: str) -> bool:
-    """As `is_users_frame`, for where there is no frame. Stored digests depend on the answer, so it must not change."""
-    return not file.startswith((_PACKAGE, *_DRIVERS))
 
 
 def text_of(error: BaseException) -> str:

@@ -13,7 +13,8 @@ from types import FunctionType, TracebackType
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, is_users_frame, text_of
+from osprotocol._introspection.user_code import is_users_frame
+from osprotocol._runtime.failures import REMOTE_TRACEBACK, failed_items_of, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
 from osprotocol._values.tagged.data import STAND_IN

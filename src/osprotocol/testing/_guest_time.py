@@ -15,7 +15,7 @@ from typing import Any
 from osprotocol._foundation import debugger
 from osprotocol._foundation.clock import US_PER_S, Timer
 from osprotocol._foundation.tasks import start_task
-from osprotocol._runtime.core.cleanup import waits_with_timer
+from osprotocol._introspection.cleanup import waits_with_timer
 from osprotocol.testing._engine_calls import post
 from osprotocol.testing._resting import RestingClock
 from osprotocol.testing.stuck import _may_answer

@@ -8,7 +8,7 @@ from functools import lru_cache
 from types import CodeType
 from typing import Any, NamedTuple
 
-from osprotocol._definition.lambdas import codes_in
+from osprotocol._introspection.bytecode import codes_in
 from osprotocol._values.inspection.annotations import code_of as _function_of
 
 _CHANGING = frozenset(("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove"))

@@ -10,8 +10,8 @@ from types import MethodType
 from typing import Any, NamedTuple, cast
 
 from osprotocol._compat.attempt import add_old_members
+from osprotocol._introspection.call_sites import Call, location_of
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt, Host
 from osprotocol._runtime.core.branches import Branch

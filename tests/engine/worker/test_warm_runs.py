@@ -14,7 +14,7 @@ from pydantic import BaseModel
 from osprotocol import Context, Timeout, step, testing, workflow
 from osprotocol._engine.worker import journal_loader
 from osprotocol._foundation import limits
-from osprotocol._runtime.core.cleanup import has_cleanup
+from osprotocol._introspection.cleanup import has_cleanup
 from osprotocol._runtime.replay.reader import JournalReader
 from osprotocol._store.reader import Reader
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
@@ -494,7 +494,7 @@ def test_cleanup_is_found_where_code_waits(block, expected):
     exec("async def code(wait):\n " + block.replace("\n", "\n "), names)
     code = names["code"](Suspended())
     code.send(None)
-    assert has_cleanup(code) is expected
+    assert has_cleanup(code, Context) is expected
     with pytest.raises(StopIteration):
         code.send(None)
 

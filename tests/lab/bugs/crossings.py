@@ -83,10 +83,10 @@ BUGS = (
     Bug(
         "an except clause counts by its spelling",
         "the loser of a race keeps its booking, because its clause names the cancel through a tuple",
-        "_runtime/core/except_clauses.py",
+        "_introspection/except_clauses.py",
         "classes = _resolve(test, frame)",
         "classes = None",
-        Node("tests/runtime/core/test_except_clauses.py::test_a_clause_that_holds_the_cancel_gets_it"),
+        Node("tests/introspection/test_except_clauses.py::test_a_clause_that_holds_the_cancel_gets_it"),
         r"'booked' != 'release'|\['book', 'booked'\]",
     ),
 )

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from osprotocol._runtime.call_sites import called
+from osprotocol._introspection.call_sites import called
 from osprotocol._runtime.signals import Unwind
 from osprotocol.errors import ForeignAwaitError, NotAwaitedError, WrongTaskError
 from tests.runtime.rig import Rig

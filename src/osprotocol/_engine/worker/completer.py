@@ -15,6 +15,7 @@ from osprotocol._engine.worker.replayed_failures import replayed_failures
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS
+from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.completion import cut_off_problem
 from osprotocol._lifecycle.formats import SAGAS
@@ -26,7 +27,6 @@ from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.phases import Phase
 from osprotocol._runtime.core.pools.checkpoints import delete_leftovers
 from osprotocol._runtime.failures import error_info, failed_items_of, is_terminal, summary_of, text_of, traceback_of
-from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.abandoned_threads import report_running_steps
 from osprotocol._runtime.operations.conversation import end_open_calls
 from osprotocol._runtime.operations.losses import report_losses

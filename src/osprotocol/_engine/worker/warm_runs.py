@@ -7,15 +7,16 @@ is made here. Code with pending cleanup is never kept, so evicting a copy has no
 from __future__ import annotations
 
 import asyncio
+import contextvars
 from collections.abc import Callable, Coroutine, Iterator
-from contextvars import Context
 from typing import Any, NamedTuple
 
 from osprotocol._foundation import limits
+from osprotocol._introspection.cleanup import has_cleanup
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.cleanup import has_cleanup
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
+from osprotocol.context import Context
 from osprotocol.workflow import Workflow
 
 _EVENT_BYTES = 1_024
@@ -62,10 +63,10 @@ class WarmRuns:
         if not _is_worth_keeping(attempt) or attempt.journal.last is None or attempt.diagnostics.error is not None:
             return False
         key, size = attempt.claim.key, _size_of(attempt) + len(attempt.scheduler.branches) * _BRANCH_BYTES
-        if size > limits.WARM_BYTES or any(map(has_cleanup, attempt.scheduler.moved.values())):
+        if size > limits.WARM_BYTES or any(has_cleanup(code, Context) for code in attempt.scheduler.moved.values()):
             return False
         # The loop holds even a cancelled timer for a while, with its context variables, which may have an attempt.
-        expiry = attempt.worker.loop.call_later(limits.WARM_MS / 1_000, self.evict, key, context=Context())
+        expiry = attempt.worker.loop.call_later(limits.WARM_MS / 1_000, self.evict, key, context=contextvars.Context())
         self.copies[key] = _Copy(attempt, size, expiry)
         self.size += size
         while len(self.copies) > limits.WARM_RUNS or self.size > limits.WARM_BYTES:

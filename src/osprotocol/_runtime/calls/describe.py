@@ -24,11 +24,11 @@ from osprotocol._runtime.calls.arguments import (
 from osprotocol._runtime.calls.by_name import changed_names, names_of, spellings
 from osprotocol._runtime.calls.draws import Draws
 from osprotocol._runtime.calls.identity import Identity, Likeness, had_iterators
-from osprotocol._runtime.calls.references import names_used, uses_patches
 from osprotocol._runtime.calls.run_inputs import child_digest, old_child_digest
-from osprotocol._runtime.calls.scope import Scope, cells_of
+from osprotocol._runtime.calls.scope import Scope
 from osprotocol._runtime.calls.surroundings import BLURRED, TOPIC, has_changed
 from osprotocol._runtime.calls.task_inputs import changed_inputs, differs_by_defaults, input_names, without_spelling
+from osprotocol._runtime.calls.used_names import names_used, uses_patches
 from osprotocol._runtime.replay.cursor import ReplayCursor
 from osprotocol._runtime.replay.history import History
 from osprotocol._runtime.replay.records import Recorded, describe
@@ -56,7 +56,6 @@ __all__ = [
     "OperationCall",
     "Scope",
     "arguments_digest",
-    "cells_of",
     "changed_inputs",
     "child_digest",
     "copied",

@@ -15,7 +15,7 @@ from typing import Any
 from zlib import crc32
 
 from osprotocol._definition.callables import origin_of
-from osprotocol._definition.lambdas import lambdas_in
+from osprotocol._introspection.lambdas import lambdas_in
 from osprotocol._runtime.calls.arguments import Arguments
 from osprotocol._runtime.calls.scope import Scope
 from osprotocol._runtime.calls.surroundings import Surroundings, bytecode_words

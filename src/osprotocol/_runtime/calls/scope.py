@@ -12,7 +12,8 @@ from typing import Any
 from pydantic import BaseModel
 
 from osprotocol._foundation.packages import is_infrastructure, is_installed, package_of
-from osprotocol._runtime.failures import is_users
+from osprotocol._introspection.closures import cells_of, is_set
+from osprotocol._introspection.user_code import is_users
 from osprotocol._values.inspection.columns import address
 from osprotocol._values.inspection.kinds import SCALARS, attributes_of, is_native, kind_of, parts_of
 from osprotocol.workflow import Workflow
@@ -72,7 +73,7 @@ class Scope:
 
     @cached_property
     def _names(self) -> dict[int, list[tuple[str, str]]]:
-        variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if _is_set(cell)]
+        variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if is_set(cell)]
         variables += [one for known in self._globals for one in tuple(known.items()) if one[0][:2] != "__"]
         self._named = [(name, "", value) for name, value in variables]  # keeps their addresses from being used again
         for name, holder in variables:
@@ -160,13 +161,3 @@ class Scope:
 def _values_of(namespace: Mapping[str, Any]) -> list[Any]:
     """The values in a module or class, without the import hook: that of pytest holds all of its tests."""
     return [value for name, value in tuple(namespace.items()) if name not in ("__loader__", "__spec__")]
-
-
-def _is_set(cell: CellType) -> bool:
-    return bool(gc.get_referents(cell))
-
-
-def cells_of(function: FunctionType) -> list[tuple[str, CellType]]:
-    """The variables of a closure that have a value, by name."""
-    cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
-    return [(name, cell) for name, cell in cells if _is_set(cell)]

@@ -12,10 +12,12 @@ from typing import Any
 from pydantic import BaseModel
 
 from osprotocol._definition.callables import StepMethod, is_unique, origin_of
-from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._foundation.packages import package_of
-from osprotocol._runtime.calls.scope import Scope, cells_of
-from osprotocol._runtime.failures import is_users, remove_item_notes
+from osprotocol._introspection.closures import cells_of
+from osprotocol._introspection.lambdas import lambdas_in
+from osprotocol._introspection.user_code import is_users
+from osprotocol._runtime.calls.scope import Scope
+from osprotocol._runtime.failures import remove_item_notes
 from osprotocol._values.identity.content import Content, Path, TooLargeError, as_json
 from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.inspection.streams import is_single_use, unread_content

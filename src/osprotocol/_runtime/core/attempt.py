@@ -14,12 +14,12 @@ from functools import cached_property
 from typing import Any, ClassVar, Protocol, TypeVar, cast
 
 from osprotocol._foundation.ids import Ids
+from osprotocol._introspection.call_sites import Call, location_of
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.saga_records import STARTED
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.step_limits import LimitedCall, StepSlot
-from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.calls.compare import Difference, Matcher, accepted_edits, after_crash
 from osprotocol._runtime.calls.describe import Caller
 from osprotocol._runtime.core.accounting import is_stuck, not_claimed, open_records

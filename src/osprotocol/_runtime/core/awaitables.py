@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from typing import Any, NoReturn
 
-from osprotocol._runtime.call_sites import location_of
+from osprotocol._introspection.call_sites import location_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import hosted_code
 from osprotocol._runtime.core.diagnostics import not_awaited

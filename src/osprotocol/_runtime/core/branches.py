@@ -11,9 +11,9 @@ from types import FrameType
 from typing import Any, Protocol
 from weakref import WeakSet
 
-from osprotocol._runtime.call_sites import Call
+from osprotocol._introspection.call_sites import Call
+from osprotocol._introspection.cleanup import application_frames, frames_of, frames_of_branch, frames_of_workflow
 from osprotocol._runtime.core.claim import Claim, StepRef
-from osprotocol._runtime.core.cleanup import application_frames, frames_of, frames_of_branch, frames_of_workflow
 from osprotocol._runtime.replay.records import Recorded
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._runtime.stored.fingerprints import Twin

@@ -13,6 +13,7 @@ from functools import cached_property, partial
 from typing import Any, NoReturn, Protocol
 
 from osprotocol._foundation.clock import US_PER_S
+from osprotocol._introspection.cleanup import was_raised_in_cleanup
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY, STOPPED_WORK
 from osprotocol._lifecycle.policy import parse_policy
@@ -21,7 +22,6 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.branches import Branch, StopWait, Wait
 from osprotocol._runtime.core.claim import StepRef
-from osprotocol._runtime.core.cleanup import was_raised_in_cleanup
 from osprotocol._runtime.core.cleanup_clock import CleanupClock
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.journal import Journal

@@ -5,8 +5,8 @@ from __future__ import annotations
 import warnings
 from typing import Any, NamedTuple, NoReturn, TypeVar
 
-from osprotocol._runtime.call_sites import Call, location_of
-from osprotocol._runtime.core.foreign_awaits import await_location, name_of_awaited
+from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.foreign_awaits import await_location, name_of_awaited
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.signals import Unwind
 from osprotocol.errors import ForeignAwaitError, NotAwaitedError, OSProtocolError

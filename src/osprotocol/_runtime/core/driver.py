@@ -13,11 +13,11 @@ from collections.abc import Generator
 from typing import Any
 
 from osprotocol._foundation.clock import monotonic_s
+from osprotocol._introspection.foreign_awaits import await_location
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim
 from osprotocol._runtime.core.diagnostics import Diagnostics
-from osprotocol._runtime.core.foreign_awaits import await_location
 from osprotocol._runtime.core.phases import PARKED
 from osprotocol._runtime.core.residence import Residence
 from osprotocol._runtime.signals import Unwind

@@ -7,12 +7,7 @@ from collections.abc import Coroutine, Iterable
 from functools import partial
 from typing import Any
 
-from osprotocol._lifecycle.formats import FINISHED_WORK, STABLE_REPLAY, STOPPED_WORK
-from osprotocol._lifecycle.positions import after, host_of
-from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
-from osprotocol._runtime.core.cancellation import STOPPED
-from osprotocol._runtime.core.cleanup import (
+from osprotocol._introspection.cleanup import (
     frames_of,
     frames_of_branch,
     handles_cancel,
@@ -20,6 +15,11 @@ from osprotocol._runtime.core.cleanup import (
     is_in_cleanup,
     is_in_handler,
 )
+from osprotocol._lifecycle.formats import FINISHED_WORK, STABLE_REPLAY, STOPPED_WORK
+from osprotocol._lifecycle.positions import after, host_of
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch, BranchGroup, Join
+from osprotocol._runtime.core.cancellation import STOPPED
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._runtime.stored.markers import FinishingStep, ResolvedClauses
 

@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from contextvars import Context
 from typing import Any, Literal, Protocol
 
+from osprotocol._introspection.cleanup import waits_with_timer
+from osprotocol._introspection.foreign_awaits import await_location
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.holds import is_overdue
 from osprotocol._lifecycle.transition import timeout_at
-from osprotocol._runtime.core.cleanup import waits_with_timer
-from osprotocol._runtime.core.foreign_awaits import await_location
 from osprotocol._runtime.core.gate import Gate
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.phases import Phase, Trigger

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Container, Iterator
 from types import FrameType
 
-from osprotocol._runtime.core.branches import Branch, Join, RollbackWait, StopWait, stack_of
-from osprotocol._runtime.core.cleanup import (
+from osprotocol._introspection.cleanup import (
     application_frames,
     has_more_to_handle,
     is_in_cancel_handler,
     is_in_cleanup,
     is_in_handler,
 )
+from osprotocol._runtime.core.branches import Branch, Join, RollbackWait, StopWait, stack_of
 from osprotocol._runtime.core.cleanup_clock import CleanupClock
 from osprotocol._runtime.core.scheduler import Scheduler
 from osprotocol._runtime.replay.history import History

@@ -17,14 +17,14 @@ from weakref import WeakSet
 
 from osprotocol._foundation.clock import monotonic_s
 from osprotocol._foundation.tasks import start_task
-from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.cleanup import application_frames, is_in_cleanup
+from osprotocol._introspection.foreign_awaits import awaits_other_tasks
 from osprotocol._runtime.core.accounting import account_for_unread
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import discard
 from osprotocol._runtime.core.branches import Branch, BranchGroup, Join, Wait, Withdrawn, hosted_code
 from osprotocol._runtime.core.cancellation import Straggler
-from osprotocol._runtime.core.cleanup import application_frames, is_in_cleanup
-from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
 from osprotocol._runtime.core.gate import QUIET_ROUNDS
 from osprotocol._runtime.core.groups import stop
 from osprotocol._runtime.core.pools.running_steps import RunningStep

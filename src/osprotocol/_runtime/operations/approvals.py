@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from osprotocol._introspection.call_sites import Call
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of
 from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
@@ -22,7 +23,6 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.value_formats import format_of
-from osprotocol._runtime.call_sites import Call
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.operations.matching import load

@@ -17,18 +17,18 @@ from osprotocol._foundation import limits
 from osprotocol._foundation.clock import US_PER_MS, to_datetime
 from osprotocol._foundation.frozen_time import shown_now
 from osprotocol._foundation.ids import check_name, derived_fraction, derived_uuid
+from osprotocol._introspection.call_sites import Call, called
+from osprotocol._introspection.user_code import is_users
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.labels import RunLabels
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.schedules import tick_of
-from osprotocol._runtime.call_sites import Call, called
 from osprotocol._runtime.calls.describe import OperationCall
 from osprotocol._runtime.core.attempt import Attempt, executing_attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard
 from osprotocol._runtime.core.branches import Branch, Wait
 from osprotocol._runtime.core.spans import enter_run
-from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.operations.approvals import ask_approval
 from osprotocol._runtime.operations.callees import advice_to_bind, reject_callee, starts_runs, workflow_call

@@ -10,10 +10,10 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation.ids import check_name
+from osprotocol._introspection.call_sites import called
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.calls import ANSWERED, Outcome, answer_text
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
-from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from osprotocol._foundation import limits
+from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle.formats import STOPPED_WORK
 from osprotocol._lifecycle.positions import after
 from osprotocol._runtime.core.attempt import Attempt
@@ -19,7 +20,6 @@ from osprotocol._runtime.core.groups import stop
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.failures import failed_items_of, is_terminal, note_items, summary_of
-from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.hosting.hosted import host, hosting
 from osprotocol._runtime.operations.failed_items import item_repr
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind

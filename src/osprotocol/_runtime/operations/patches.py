@@ -8,12 +8,12 @@ from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE
 from types import CodeType
 from typing import NoReturn, TypeAlias
 
+from osprotocol._introspection.cleanup import frames_of_branch
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAFE_RECOVERY
 from osprotocol._runtime.calls.compare import Difference
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.cleanup import frames_of_branch
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import DeclinedPatch, OldCode

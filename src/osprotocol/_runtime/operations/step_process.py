@@ -8,8 +8,9 @@ from collections.abc import Callable
 from typing import Any
 
 from osprotocol._foundation.platform import STOP_SIGNALS
+from osprotocol._introspection.user_code import is_users
 from osprotocol._runtime.core.pools.running_steps import RunningStep
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
+from osprotocol._runtime.failures import REMOTE_TRACEBACK
 from osprotocol._runtime.operations.interruption import wait_for_stop_notice
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from osprotocol._introspection.cleanup import application_frames, is_before_handler
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.compare import Likeness, Match, uncertain_call_request
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.cleanup import application_frames, is_before_handler
 from osprotocol._runtime.core.pools.parts import StepParts
 from osprotocol._runtime.operations.discarded_results import warn_before_repeating
 from osprotocol._runtime.operations.doubts import Request, find_doubt, request_after_rollback

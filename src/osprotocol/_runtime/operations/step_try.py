@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._foundation.tasks import within
+from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.pools.running_steps import RunningStep
@@ -19,7 +20,6 @@ from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info
-from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.abandoned_threads import report_thread
 from osprotocol._runtime.operations.discarded_results import warn_earlier_retry
 from osprotocol._runtime.operations.interruption import is_worker_stopping, may_come_from_sigterm, wait_for_stop_notice

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple, NoReturn, TypeGuard
 
 from osprotocol._definition.hooks import step_hooks
 from osprotocol._foundation.platform import check_posix
+from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.calls.describe import Arguments, had_iterators, unpacked
@@ -18,7 +19,6 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.failures import traceback_of
-from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome

@@ -11,17 +11,17 @@ from collections.abc import Sequence
 from functools import partial
 from types import FrameType
 
+from osprotocol._introspection.approval_uses import Use, is_dropped_by, reads_verdict_below, use_of_result
+from osprotocol._introspection.call_sites import Call, location_of
+from osprotocol._introspection.user_code import is_users_frame
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.holds import REJECTION
 from osprotocol._lifecycle.positions import is_beside
-from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, StopWait, stack_of
 from osprotocol._runtime.core.diagnostics import UnreadRejection
-from osprotocol._runtime.failures import is_users_frame
-from osprotocol._runtime.operations.approval_uses import Use, is_dropped_by, reads_verdict_below, use_of_result
 from osprotocol._runtime.stored.events import PATCH
 from osprotocol._runtime.stored.markers import QuestionedRejection
 from osprotocol._store.transaction import Operation, Transaction

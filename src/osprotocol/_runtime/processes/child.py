@@ -19,9 +19,9 @@ from osprotocol._client import current
 from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.options import StepOptions
 from osprotocol._foundation.exit import flush_output
+from osprotocol._introspection.finished_frames import clear_finished_frames
 from osprotocol._runtime import django_connections
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
-from osprotocol._runtime.finished_frames import clear_finished_frames
 from osprotocol._runtime.processes.calls import Call, load_call
 from osprotocol._runtime.processes.django_setup import set_up_django
 from osprotocol._runtime.processes.exceptions import pack_error

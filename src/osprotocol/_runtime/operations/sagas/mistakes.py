@@ -7,7 +7,7 @@ from collections.abc import Callable
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
-from osprotocol._runtime.calls.describe import cells_of
+from osprotocol._introspection.closures import cells_of
 from osprotocol._runtime.operations.sagas.block import Block
 from osprotocol.context import Context
 from osprotocol.workflow import Workflow, step_definition

@@ -13,16 +13,16 @@ from functools import partial
 from types import TracebackType
 from typing import Any, NoReturn, Self
 
+from osprotocol._introspection.call_sites import Call, called, location_of
+from osprotocol._introspection.cleanup import frames_of_branch, is_in_cleanup
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import SAGAS
 from osprotocol._lifecycle.positions import after, host_of
 from osprotocol._lifecycle.saga_records import COMPLETED, SAGA, STARTED, UNDO_REGISTERED, Cause
-from osprotocol._runtime.call_sites import Call, called, location_of
 from osprotocol._runtime.calls.describe import Arguments, DescribedStep, OperationCall, copied, unpacked
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.branches import BESIDE, Branch, Wait
-from osprotocol._runtime.core.cleanup import frames_of_branch, is_in_cleanup
 from osprotocol._runtime.operations.matching import check_recorded
 from osprotocol._runtime.operations.sagas.block import Block, Undo
 from osprotocol._runtime.operations.sagas.mistakes import Closures, problem_with

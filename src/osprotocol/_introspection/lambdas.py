@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import ast
 import linecache
-from collections.abc import Iterator
 from functools import lru_cache
 from types import CodeType
 from typing import Any, NamedTuple
+
+from osprotocol._introspection.bytecode import codes_in
 
 
 class LambdaSource(NamedTuple):
@@ -33,14 +34,6 @@ def lambdas_in(file: str) -> dict[CodeType, LambdaSource]:
     nodes = [node for node in ast.walk(tree) if isinstance(node, ast.Lambda)]  # inner ones come later, and win
     codes = [code for code in codes_in(module) if code.co_name == "<lambda>"]
     return {code: _source(node, code) for code in codes for node in nodes if _encloses(node, code)}
-
-
-def codes_in(code: CodeType) -> Iterator[CodeType]:
-    """Yield a code object and all that are nested in it."""
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from codes_in(constant)
 
 
 def _encloses(node: ast.Lambda, code: CodeType) -> bool:

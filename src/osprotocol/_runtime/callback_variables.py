@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import dis
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from types import CellType, CodeType, FunctionType, MethodType
+from types import CellType, FunctionType, MethodType
 from typing import Any
 
-from osprotocol._runtime.calls.describe import Scope, cells_of
+from osprotocol._introspection.closures import assigns, cells_of
+from osprotocol._runtime.calls.describe import Scope
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 
@@ -78,7 +78,7 @@ class VariableSearch:
         for name, cell in cells_of(function):
             if not is_own or self._scope.reaches(cell):
                 self._search(cell.cell_contents)
-            elif not _assigns(function.__code__, name):
+            elif not assigns(function.__code__, name):
                 self._variable(name, cell.cell_contents)
             elif not any(cell is known for known in self._found.cells.values()):
                 self._found.cells[_unused(name, self._found.cells)] = cell
@@ -94,13 +94,6 @@ class VariableSearch:
             is_ours = type(value).__module__.startswith("osprotocol.")  # the context
             if not (is_ours or self._scope.reaches(value)):
                 self._found.objects[_unused(name, self._found.objects)] = value
-
-
-def _assigns(code: CodeType, name: str) -> bool:
-    """Whether a function, or one inside it, gives a variable of its closure another value."""
-    if any(one.opname == "STORE_DEREF" and one.argval == name for one in dis.get_instructions(code)):
-        return True
-    return any(isinstance(one, CodeType) and name in one.co_freevars and _assigns(one, name) for one in code.co_consts)
 
 
 def _unused(name: str, taken: dict[str, Any]) -> str:

@@ -6,31 +6,37 @@ The answer can miss a step that is looked up by a computed name. `Matcher.take_l
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
-from weakref import WeakKeyDictionary
 
-from osprotocol._runtime.calls.scope import Scope, cells_of
-from osprotocol._runtime.failures import is_users
-from osprotocol._values.inspection.kinds import SCALARS, attributes_of, kind_of
-from osprotocol.workflow import Workflow
+from osprotocol._introspection.closures import cells_of
+from osprotocol._introspection.user_code import is_users
 
 _MEMBERS = 1_000
 """A larger container is data, and not a table of steps."""
-_uses_patches: WeakKeyDictionary[Workflow[..., Any], bool] = WeakKeyDictionary()
 
 
-def names_used(function: Callable[..., Any], scope: Scope, skipped: str) -> set[str]:
+@dataclass(frozen=True)
+class Classifier:
+    """What the search has to know about values, from the layers above this package."""
+
+    workflow_class: type[Any]
+    is_library: Callable[[str], bool]
+    attributes_of: Callable[[object], Mapping[str, Any] | None]
+
+
+def referenced_names(function: Callable[..., Any], classifier: Classifier, skipped: str) -> set[str]:
     """Return the names that a function and its helpers use, except inside steps and the function named `skipped`."""
-    return _NameSearch(scope, skipped).names_from(function)
+    return _NameSearch(classifier, skipped).names_from(function)
 
 
 class _NameSearch:
     """Follows what code can reach: it looks up each word of the code in each namespace, until nothing is new."""
 
-    def __init__(self, scope: Scope, skipped: str) -> None:
-        self._scope = scope
+    def __init__(self, classifier: Classifier, skipped: str) -> None:
+        self._classifier = classifier
         self._skipped = skipped
         self._words: set[str] = set()
         self._namespaces: list[Mapping[str, Any]] = []
@@ -48,7 +54,7 @@ class _NameSearch:
         return self._callees | (self._words - self._aliases)
 
     def _is_new(self, value: Any) -> bool:
-        return id(value) not in self._seen and type(value) not in SCALARS
+        return id(value) not in self._seen and type(value) not in (str, int, float, bool, type(None))
 
     def _visit_all(self, pending: list[Any]) -> None:
         while pending:
@@ -60,7 +66,7 @@ class _NameSearch:
     def _visit(self, value: Any) -> Iterable[Any]:
         """Note the names and the namespace of a value, and return what it holds without a name."""
         cls = type(value)  # `isinstance` would evaluate a lazy object
-        if issubclass(cls, Workflow):
+        if issubclass(cls, self._classifier.workflow_class):
             self._callees.add(value.name)
             return () if value._is_task else (value.function,)
         if cls is FunctionType:
@@ -74,8 +80,7 @@ class _NameSearch:
             self._namespaces.append(vars(value))
         elif issubclass(cls, type):
             self._namespaces += map(vars, value.__mro__)
-        elif kind_of(value) in ("object", "record", "callable"):
-            attributes = attributes_of(value)
+        elif (attributes := self._classifier.attributes_of(value)) is not None:
             self._namespaces.append(attributes)
             return cls, attributes.get("__wrapped__")
         return ()
@@ -87,18 +92,11 @@ class _NameSearch:
             self._aliases.add(function.__name__)
             return ()
         self._callees.add(function.__name__)
-        is_users_code = is_users(function.__code__.co_filename) and not self._scope.is_library(str(function.__module__))
-        if is_users_code:
+        is_users_code = is_users(function.__code__.co_filename)
+        if is_users_code and not self._classifier.is_library(str(function.__module__)):
             self._words.update(_words_in(function.__code__, self._skipped))
             self._namespaces.append(function.__globals__)
         return [*(cell.cell_contents for _, cell in cells_of(function)), function.__defaults__]
-
-
-def uses_patches(workflow: Workflow[..., Any]) -> bool:
-    """Return whether a workflow's code refers to `ctx.patched`."""
-    if workflow not in _uses_patches:
-        _uses_patches[workflow] = "patched" in names_used(workflow.function, Scope(workflow.function), "")
-    return _uses_patches[workflow]
 
 
 def _words_in(code: CodeType, skipped: str) -> Iterator[str]:

@@ -19,6 +19,14 @@ def instructions_of(code: CodeType) -> tuple[dis.Instruction, ...]:
     return tuple(instruction for instruction in dis.Bytecode(code) if instruction.opname not in _SKIPPED_OPCODES)
 
 
+def codes_in(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object and all that are nested in it."""
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from codes_in(constant)
+
+
 def instructions_from(code: CodeType, offset: int) -> list[dis.Instruction]:
     """Return the instruction at an offset, and those that stand after it."""
     return [instruction for instruction in instructions_of(code) if instruction.offset >= offset]

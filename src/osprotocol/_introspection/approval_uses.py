@@ -11,9 +11,15 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from types import CodeType, FrameType
 
-from osprotocol._definition.lambdas import codes_in
-from osprotocol._runtime.call_sites import Call
-from osprotocol._runtime.core.bytecode import instructions_from, instructions_of, last_before, line_of, reachable_after
+from osprotocol._introspection.bytecode import (
+    codes_in,
+    instructions_from,
+    instructions_of,
+    last_before,
+    line_of,
+    reachable_after,
+)
+from osprotocol._introspection.call_sites import Call
 
 _VERDICTS = frozenset(("approved", "outcome", "require"))
 _TESTS = ("TO_BOOL", "UNARY_NOT", "POP_JUMP")

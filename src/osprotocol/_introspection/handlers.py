@@ -8,8 +8,8 @@ from functools import lru_cache
 from types import CodeType
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.core.bytecode import instructions_from, instructions_of, line_of
-from osprotocol._runtime.core.except_clauses import Clauses, clauses_in
+from osprotocol._introspection.bytecode import instructions_from, instructions_of, line_of
+from osprotocol._introspection.except_clauses import Clauses, clauses_in
 
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
 """The first of these operations ends a `finally` block during unwinding."""

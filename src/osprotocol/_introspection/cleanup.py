@@ -13,13 +13,12 @@ from types import AsyncGeneratorType, CellType, CoroutineType, FrameType, Genera
 from typing import Any
 
 from osprotocol._foundation.packages import is_infrastructure, module_of
-from osprotocol._runtime.core.bytecode import last_before, line_of, reachable_after
-from osprotocol._runtime.core.handlers import finally_blocks, handlers_in, unwinding_at
-from osprotocol.context import Context
+from osprotocol._introspection.bytecode import last_before, line_of, reachable_after
+from osprotocol._introspection.handlers import finally_blocks, handlers_in, unwinding_at
 
-_RUNTIME = "osprotocol._runtime."
-_HOSTING = f"{_RUNTIME}hosting.hosted"
-_DRIVER = f"{_RUNTIME}core.driver"
+_RUNTIME = ("osprotocol._runtime.", "osprotocol._introspection.")
+_HOSTING = "osprotocol._runtime.hosting.hosted"
+_DRIVER = "osprotocol._runtime.core.driver"
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
 _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
@@ -34,7 +33,7 @@ def _is_runtime(frame: FrameType) -> bool:
     return module_of(frame).startswith(_RUNTIME)
 
 
-def has_cleanup(awaitable: Any) -> bool:
+def has_cleanup(awaitable: Any, context_class: type) -> bool:
     """Return whether unwinding an awaitable would execute more than context operations, which fail then anyway.
 
     Code in `ctx.host` always counts, because its tasks may hold anything. So does a partly consumed generator that has
@@ -48,19 +47,19 @@ def has_cleanup(awaitable: Any) -> bool:
             if _is_runtime(frame) or frame in seen:
                 continue
             seen.add(frame)
-            if _runs_code_when_unwound(holder, frame):
+            if _runs_code_when_unwound(holder, frame, context_class):
                 return True
             pending += _generators_of(holder, _WRAPPERS)
     return False
 
 
-def _runs_code_when_unwound(holder: Any, frame: FrameType) -> bool:
+def _runs_code_when_unwound(holder: Any, frame: FrameType, context_class: type) -> bool:
     unwinding = unwinding_at(frame.f_code, frame.f_lasti)
     if any(clauses.catch(BaseException, frame) for clauses in unwinding.others):
         return True
     if unwinding.managers and unwinding.managers > _count_managers(holder, _IDLE_EXITS):
         return True
-    return not all(isinstance(frame.f_locals.get(name), Context) for name in unwinding.contexts)
+    return not all(isinstance(frame.f_locals.get(name), context_class) for name in unwinding.contexts)
 
 
 def waits_with_timer(coroutine: Any) -> bool:

@@ -7,7 +7,7 @@ import types
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from osprotocol._runtime.failures import is_users_frame
+from osprotocol._introspection.user_code import is_users_frame
 from osprotocol.errors import ForeignAwaitError
 
 _STARTS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))

@@ -12,11 +12,11 @@ from types import SimpleNamespace
 import pytest
 
 import osprotocol
-from osprotocol import testing
+from osprotocol import Context, testing
+from osprotocol._introspection.cleanup import has_cleanup
 from osprotocol._lifecycle import decide
 from osprotocol._lifecycle.formats import FINISHED_WORK, SAGAS
 from osprotocol._runtime.core import groups
-from osprotocol._runtime.core.cleanup import has_cleanup
 from osprotocol.errors import StepFailedError
 from tests.patience import PATIENCE_S
 from tests.runtime.connected import connected
@@ -148,7 +148,7 @@ def test_a_run_does_not_stay_warm_inside_an_alias_of_base_exception():
 
     suspended = code()
     suspended.send(None)
-    assert has_cleanup(suspended)
+    assert has_cleanup(suspended, Context)
     suspended.close()
 
 
