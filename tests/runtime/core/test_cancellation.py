@@ -36,3 +36,69 @@ async def test_a_stopped_thread_keeps_the_attempt_busy_until_it_ends():
     rig.owner.loop.call_soon(ended.set_result, None)
     await ended
     assert (before, rig.scheduler.busy) == (1, 0)
+
+
+def stage_of(rig):
+    return rig.gate.is_cancel_pending, rig.gate.is_cancel_held_back
+
+
+@pytest.mark.parametrize(("cancel", "is_pending"), [("none", False), ("asked", False), ("cancelling", True)])
+async def test_a_cancel_is_pending_once_it_is_decided(cancel, is_pending):
+    assert stage_of(Rig(cancel=cancel)) == (is_pending, False)
+
+
+async def test_a_cancel_is_not_held_back_for_code_outside_of_a_cleanup():
+    await (rig := Rig(cancel="cancelling")).start()
+    assert (rig.cancellation.hold_back_for_cleanup(), stage_of(rig)) == (False, (True, False))
+
+
+async def with_cancel_held_back(monkeypatch):
+    """Return a rig whose cancel is held back, because all of its code counts as cleanup."""
+    monkeypatch.setattr("osprotocol._runtime.core.shield.is_in_cleanup", lambda frames: True)
+    await (rig := Rig(cancel="cancelling")).start()
+    assert rig.cancellation.hold_back_for_cleanup()
+    return rig
+
+
+async def test_a_cancel_that_is_held_back_is_still_pending(monkeypatch):
+    rig = await with_cancel_held_back(monkeypatch)
+    assert stage_of(rig) == (True, True)
+
+
+async def test_code_cleans_up_while_its_cancel_is_held_back(monkeypatch):
+    rig = await with_cancel_held_back(monkeypatch)
+    assert (rig.cancellation.is_cleaning_up, rig.cancellation.is_delivered) == (True, False)
+
+
+async def test_a_delivered_cancel_is_neither_pending_nor_held_back(monkeypatch):
+    rig = await with_cancel_held_back(monkeypatch)
+    rig.cancellation.deliver(live=True)
+    assert (stage_of(rig), rig.cancellation.clock.is_timing_shield) == ((False, False), False)
+
+
+async def test_a_cancel_stays_held_back_when_only_its_clock_has_ended(monkeypatch):
+    rig = await with_cancel_held_back(monkeypatch)
+    rig.cancellation.clock.end_shield()
+    assert (rig.gate.is_cancel_held_back, rig.cancellation.clock.is_timing_shield) == (True, False)
+
+
+async def test_a_run_is_not_parked_while_its_cancel_is_held_back(monkeypatch):
+    rig = await with_cancel_held_back(monkeypatch)
+    rig.residence.park()
+    assert rig.claim.phase == "executing"
+
+
+@pytest.mark.parametrize(("cancel", "phase"), [("none", "unwinding"), ("cancelling", "executing")])
+async def test_a_wait_for_a_limit_keeps_only_a_cancelled_run_in_memory(cancel, phase):
+    branch = await (rig := Rig(cancel=cancel)).start()
+    with rig.cancellation.waiting_for_limit(branch):
+        rig.residence.park()
+    assert rig.claim.phase == phase
+
+
+async def test_a_cancelled_run_is_parked_after_its_wait_for_a_limit():
+    branch = await (rig := Rig(cancel="cancelling")).start()
+    with rig.cancellation.waiting_for_limit(branch):
+        pass
+    rig.residence.park()
+    assert rig.claim.phase == "unwinding"

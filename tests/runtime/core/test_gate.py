@@ -2,6 +2,7 @@
 
 import asyncio
 from itertools import permutations
+from types import SimpleNamespace
 
 import pytest
 
@@ -54,3 +55,23 @@ async def test_two_spreading_cancels_hold_until_both_are_over():
     rig.gate.let_cancel_spread()
     rig.gate.let_cancel_spread()
     assert [await held.get(), await held.get()] == [True, False]
+
+
+def holding_back_cancel_for(cleanup):
+    """Return a gate whose cancel is held back for the branch `cleanup`."""
+    gate = Rig(cancel="cancelling").gate
+    gate.hold_back_cancel(SimpleNamespace(covers=lambda branch: branch is cleanup))
+    return gate
+
+
+async def test_only_the_cleanup_passes_a_cancel_that_is_held_back():
+    gate = holding_back_cancel_for(cleanup := Branch("1.1.", None, None))
+    assert (gate.is_blocked(cleanup), gate.is_blocked(BRANCH)) == (False, True)
+
+
+async def test_other_branches_are_waiting_only_once_the_cancel_is_no_longer_held_back():
+    gate = holding_back_cancel_for(cleanup := Branch("1.1.", None, None))
+    covered, exposed = gate.enqueue(cleanup), gate.enqueue(BRANCH)
+    before = list(gate.waiting)
+    gate.stop_holding_back_cancel()
+    assert (before, gate.waiting) == ([covered], [exposed, covered])

@@ -149,7 +149,7 @@ class Completer:
             is_of_cleanup = cancellation.note_error(error)
             what = "the cleanup after the cancel" if is_of_cleanup else f"attempt {claim.state.attempt}"
             self._log_error(attempt, what, error)
-        elif cancellation.is_held_back:
+        elif attempt.gate.is_cancel_held_back:
             claim.log("info", "the code reached its end while the cancel waited for a cleanup, so no handler got it")
         self._finish(attempt, c.EndCancelled(claim.epoch, unfinished=cancellation.unfinished))
 

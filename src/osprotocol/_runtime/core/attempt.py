@@ -30,7 +30,7 @@ from osprotocol._runtime.core.cancellation import Cancellation
 from osprotocol._runtime.core.claim import Claim, Owner
 from osprotocol._runtime.core.diagnostics import Diagnostics
 from osprotocol._runtime.core.driver import Stall, abandoned, drive
-from osprotocol._runtime.core.gate import Gate
+from osprotocol._runtime.core.gate import CancelShield, Gate
 from osprotocol._runtime.core.host_ends import HostEnds
 from osprotocol._runtime.core.journal import Journal
 from osprotocol._runtime.core.phases import Phase
@@ -257,7 +257,7 @@ class Attempt:
     def has_ended(self, error: BaseException | None, result: Any) -> None:
         """Notify the worker that the workflow's function returned or raised."""
         self.worker.attempt_ended(self, error, result)
-        if self.gate.is_shielded is not None:
+        if self.gate.is_cancel_held_back:
             self.cancellation.clock.end_shield()
         if self._agenda is not None:
             self._agenda.close()
@@ -394,7 +394,7 @@ class Attempt:
     def _deliver_new(self) -> None:
         scheduler, gate = self.scheduler, self.gate
         # A recorded outcome precedes the cancel even in a paused run, since a replay delivers in that order.
-        if scheduler.deliveries and (not gate.is_paused or "cancel" in gate.holds):
+        if scheduler.deliveries and (not gate.is_paused or gate.is_cancel_pending):
             wait, value = scheduler.deliveries.popleft()
             if wait.done():
                 self.pump()
@@ -407,7 +407,7 @@ class Attempt:
             self.pump()  # in case no branch was waiting any more
         elif self._agenda is not None and self._agenda.deliver_next():
             self.pump()
-        elif "cancel" in gate.holds:
+        elif gate.is_cancel_pending:
             self._handle_new_cancel()
         else:
             self._on_idle()
@@ -440,14 +440,22 @@ class Attempt:
 
     def _handle_new_cancel(self) -> None:
         """Deliver the cancel, unless the code is in a `finally` block that can still finish."""
-        cancellation = self.cancellation
-        was_held_back = cancellation.is_held_back
-        if cancellation.is_due():
-            self._deliver_cancel(live=True)
-        elif cancellation.is_held_back and not was_held_back:
+        cancellation, shield = self.cancellation, self.gate.shield
+        if shield is not None:
+            self._handle_held_back_cancel(shield)
+        elif cancellation.let_hosted_code_catch_up():
+            return  # the gate pumps again when those tasks have had their turns
+        elif cancellation.hold_back_for_cleanup():
             self.stop_steps(cancellation.exposed_steps())  # their code gets the cancel after the cleanup
             self.pump()
-        elif was_held_back and not (self.scheduler.busy or self.scheduler.foreign):
+        else:
+            self._deliver_cancel(live=True)
+
+    def _handle_held_back_cancel(self, shield: CancelShield) -> None:
+        """Deliver the cancel once the cleanup has ended, or can get no further in its time."""
+        if not shield.is_needed():
+            self._deliver_cancel(live=True)
+        elif not (self.scheduler.busy or self.scheduler.foreign):
             self.cancellation.rest()
 
     def stop_steps(self, branches: Iterable[Branch]) -> None:
@@ -469,7 +477,7 @@ class Attempt:
             self.diagnostics.unawaited.clear()  # the cancel may keep the code from ever awaiting them
 
     def _on_idle(self) -> None:
-        is_cancelling = "cancel" in self.gate.holds or "cancel" in self.residence.verdicts
+        is_cancelling = self.gate.is_cancel_pending or "cancel" in self.residence.verdicts
         is_timing_out = is_overdue(self.claim.state) and not self.gate.is_halted
         if self.scheduler.busy or self.scheduler.foreign or is_cancelling or is_timing_out:
             return

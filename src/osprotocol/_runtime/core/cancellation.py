@@ -1,6 +1,7 @@
 """`Cancellation`: delivers cancels, and waits for stopped work: threads, child runs and hosted operations.
 
 The code gets its cancel or its timeout at once, as it does in a replay. Only the start of its next operation waits.
+The exception is code that is already in a cleanup: then the cancel is held back, and the `Gate` says so meanwhile.
 """
 
 from __future__ import annotations
@@ -74,8 +75,6 @@ class Cancellation:
     """
 
     unfinished: c.UnfinishedCleanup | None = None
-    _shield: Shield | None = None
-    _behind_limits: set[Branch] | None = None
 
     def __init__(self, journal: Journal, gate: Gate) -> None:
         self._journal, self._claim, self._gate, self._scheduler = journal, journal.claim, gate, gate.scheduler
@@ -92,14 +91,9 @@ class Cancellation:
         return CleanupClock(self._scheduler, self._journal.out)
 
     @property
-    def is_held_back(self) -> bool:
-        """Whether the cancel waits for a cleanup that the code had already reached."""
-        return self._shield is not None
-
-    @property
     def is_cleaning_up(self) -> bool:
         """Whether the run is cancelled, and whatever its code begins now is cleanup."""
-        return self.is_delivered or self._shield is not None
+        return self.is_delivered or self._gate.is_cancel_held_back
 
     def update(self) -> None:
         """Hold the attempt for as long as its code has yet to receive a cancel."""
@@ -115,41 +109,37 @@ class Cancellation:
         else:
             self._scheduler.pump()
 
-    def is_due(self) -> bool:
-        """Return whether a new cancel may be delivered. If a cleanup must finish first, let that continue."""
-        if self._shield is not None:
-            return not self._shield.is_needed()
-        if self._lets_hosted_code_catch_up():
-            return False
+    def hold_back_for_cleanup(self) -> bool:
+        """Hold the pending cancel back if the code is in a cleanup that can finish. Return whether it is held back."""
         shield = Shield(self._scheduler, self._journal.history, self.clock, self.draining)
         if not shield.is_needed():
-            return True
-        self._shield = shield
-        self._gate.shield(shield.covers)
+            return False
+        self._gate.hold_back_cancel(shield)
         self.clock.begin_shield()
         self._record_wait()
         for until in shield.retry_delays():
             self.clock.exclude_retry_delay(until)
-        return False
+        return True
 
     def exposed_steps(self) -> list[Branch]:
         """Return the branches whose steps stop although the cancel is held back. Hosted code stops its own."""
-        assert self._shield is not None
+        shield = self._gate.shield
+        assert shield is not None
         executing = (branch for branch in self._scheduler.branches.values() if branch.step is not None)
-        return [branch for branch in executing if not (self._shield.covers(branch) or host_of(branch.position))]
+        return [branch for branch in executing if not (shield.covers(branch) or host_of(branch.position))]
 
-    def _lets_hosted_code_catch_up(self) -> bool:
+    def let_hosted_code_catch_up(self) -> bool:
+        """Give the tasks of each `ctx.host` time to react to their last outcome. Return whether any need that time."""
         return any(branch.hosted.catches_up() for branch in self._scheduler.branches.values() if branch.hosted)
 
     def deliver(self, *, live: bool) -> bool:
         """Cancel the workflow's code. Return False instead if hosted code must first react to an outcome."""
-        if self._lets_hosted_code_catch_up():
+        if self.let_hosted_code_catch_up():
             return False
         if self.unfinished is None and (problem := interrupted_cleanup(self._scheduler)) is not None:
             self.unfinished = c.UnfinishedCleanup(problem)
-        if self._shield is not None:
-            self._shield = None
-            self._gate.end_shield()
+        if self._gate.is_cancel_held_back:
+            self._gate.stop_holding_back_cancel()
             self.clock.end_shield()
             self._record_wait()  # the handlers get a period of their own
         self.is_delivered = True
@@ -167,9 +157,10 @@ class Cancellation:
     async def wait_for_stop(self, branch: Branch) -> NoReturn:
         """Suspend a branch whose step was told to stop, until the timeout or the cancel reaches its code."""
         is_awaited_in_replay = self._journal.history.markers.has(branch.position, FinishingStep())
-        if branch.is_stopped and self.is_held_back and not is_awaited_in_replay:
+        is_held_back = self._gate.is_cancel_held_back
+        if branch.is_stopped and is_held_back and not is_awaited_in_replay:
             raise BranchStopped  # as in a replay, where the step does not begin again
-        await self._scheduler.wait_on(branch, StopWait(), is_busy=not (self.is_held_back or self._gate.is_halted))
+        await self._scheduler.wait_on(branch, StopWait(), is_busy=not (is_held_back or self._gate.is_halted))
         raise AssertionError("only an exception ends this wait")
 
     def lets_others_clean_up(self) -> bool:
@@ -314,22 +305,20 @@ class Cancellation:
 
         A cleanup gets its whole time after the wait, even if the run's own steps have held the slots meanwhile.
         """
-        waiting = self._behind_limits = self._behind_limits or set()
-        waiting.add(branch)
         has_turn = False
         try:
-            with self._journal.residence.pinned_if_cancelled():
+            with self._scheduler.waiting_for_limit(branch):
                 yield
             has_turn = not self._gate.is_blocked(branch)
         finally:
-            waiting.remove(branch)
             if self.is_cleaning_up and (has_turn or self.clock.is_stopped) and not self._claim.is_over:
                 self._record_wait()
 
     def rest(self) -> None:
         """Let an attempt rest in which nothing executes. Its cleanup has all the time that it waits for a limit."""
-        if self._behind_limits and self.is_cleaning_up:
-            is_cleanup_queued = not all(map(self._gate.is_blocked, self._behind_limits))
+        queued_branches = self._scheduler.queued_for_limits
+        if queued_branches and self.is_cleaning_up:
+            is_cleanup_queued = not all(map(self._gate.is_blocked, queued_branches))
             if is_cleanup_queued and not self.clock.is_stopped:
                 self.clock.stop()
         self._journal.residence.rest()

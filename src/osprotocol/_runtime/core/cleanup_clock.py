@@ -27,7 +27,7 @@ class CleanupClock:
     """Moves the stored deadline, at which the run ends. A `Shield` has one period before that of the handlers.
 
     Attributes:
-        shield_ends_at: when the cancel is raised in shielded code; None unless it is being held back.
+        shield_ends_at: when the cancel is raised in shielded code; None unless `is_timing_shield`.
     """
 
     def __init__(self, scheduler: Scheduler, out: WriteBuffer) -> None:
@@ -43,6 +43,14 @@ class CleanupClock:
     def is_set_by_program(self) -> bool:
         """Whether the run has a ``graceful_timeout_ms`` of its own."""
         return not _has_default_limit(self._claim.state)
+
+    @property
+    def is_timing_shield(self) -> bool:
+        """Whether the period of shielded code has begun and not ended.
+
+        Unlike `Gate.is_cancel_held_back`, this ends with the workflow's code, so that no alarm outlasts the attempt.
+        """
+        return self.shield_ends_at is not None
 
     @property
     def is_stopped(self) -> bool:
@@ -69,7 +77,7 @@ class CleanupClock:
     def restart(self, until: int, abandoned_step: str | None = None) -> None:
         """Begin the current period again after a wait, which has no end while a step's thread keeps the run's slot."""
         until = max(until, self._delayed_until)
-        if self.shield_ends_at is not None:
+        if self.is_timing_shield:
             period_us = self.period_us if abandoned_step is None else NEVER_US
             until = max(until, self._claim.owner.clock.now()) + period_us
             self._end_shield_at(until)

@@ -1,10 +1,20 @@
-"""`Gate`: may this branch start something new? The reasons to hold an attempt are one set."""
+"""`Gate`: may this branch start something new? The reasons to hold an attempt are one set.
+
+The gate also knows whether the run's cancel has yet to reach the code. `Cancellation` takes it through these stages,
+and every other part asks the gate:
+
+    stage                              is_cancel_pending  is_cancel_held_back  which branches may start something
+    the run is not cancelling          False              False                all
+    the cancel waits for its turn      True               False                none
+    the cancel waits for a cleanup     True               True                 those that the `shield` covers
+    the code has received the cancel   False              False                all: whatever they start is cleanup
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Literal, TypeAlias, get_args
+from typing import Literal, Protocol, TypeAlias, get_args
 
 from osprotocol._lifecycle.holds import Hold, hold_on
 from osprotocol._lifecycle.transition import is_out_of_time
@@ -25,6 +35,16 @@ QUIET_ROUNDS = 25
 """An outcome spreads between tasks within a few loop iterations, however busy the machine is."""
 
 
+class CancelShield(Protocol):
+    """The cleanup for which a run's cancel is held back; see `shield.py`."""
+
+    def covers(self, branch: Branch) -> bool:
+        """Return whether the current operation of a branch is part of a cleanup."""
+
+    def is_needed(self) -> bool:
+        """Return whether some cleanup can get further in the time that is left."""
+
+
 class Gate:
     """Keeps branches from starting anything while the attempt is held, or replays.
 
@@ -32,10 +52,13 @@ class Gate:
         holds: nothing starts unless it is empty.
         is_paused: one of them may last, so new outcomes are not delivered either, and the run can be parked.
         waiting: the branches at the gate.
-        is_shielded: while the run's cancel is held back, tells the branches that may pass it.
+        is_cancel_pending: the run is cancelling, and its code has yet to receive the cancel.
+        shield: the cleanup that the pending cancel waits for; None unless the cancel is held back.
     """
 
-    is_shielded: Callable[[Branch], bool] | None = None
+    is_cancel_pending = False
+    shield: CancelShield | None = None
+    _waiting_for_cancel: list[Wait]  # the branches that the shield does not cover; set with the shield
     _barred: dict[Callable[[Branch], bool], list[Wait]] | None = None
 
     def __init__(self, scheduler: Scheduler, cursor: ReplayCursor) -> None:
@@ -51,6 +74,7 @@ class Gate:
         """Add a reason, or remove it if it no longer `applies`."""
         self.holds = self.holds | {reason} if applies else self.holds - {reason}
         self.is_paused = not _PAUSES.isdisjoint(self.holds)
+        self.is_cancel_pending = "cancel" in self.holds
 
     def update(self) -> None:
         """Apply the hold that the run's state has now, or that of a timeout which its worker has yet to record."""
@@ -128,20 +152,29 @@ class Gate:
     def is_open(self) -> bool:
         """Whether the holds let any branch pass."""
         holds = self.holds and self.holds - {"halt"}
-        return not holds or (self.is_shielded is not None and holds == {"cancel"})
+        return not holds or (self.is_cancel_held_back and holds == {"cancel"})
+
+    @property
+    def is_cancel_held_back(self) -> bool:
+        """Whether the pending cancel waits for a cleanup that the code had already reached.
+
+        This stays true if the code ends during that cleanup, and so never receives the cancel.
+        """
+        return self.shield is not None
+
+    def hold_back_cancel(self, shield: CancelShield) -> None:
+        """Let the branches that a shield covers pass the pending cancel. The others are not `waiting` meanwhile."""
+        self.shield = shield
+        self._waiting_for_cancel = []
+
+    def stop_holding_back_cancel(self) -> None:
+        """Treat all branches alike again. Those that the shield did not cover go to the front of the queue."""
+        self.shield = None
+        self.waiting = [*self._waiting_for_cancel, *(self.waiting or ())]
 
     def _awaits_cancel(self, branch: Branch) -> bool:
-        return self.is_shielded is not None and not self.is_shielded(branch)
-
-    def shield(self, is_shielded: Callable[[Branch], bool]) -> None:
-        """Let some branches pass the cancel. The others are not `waiting` meanwhile."""
-        self.is_shielded = is_shielded
-        self._exposed: list[Wait] = []
-
-    def end_shield(self) -> None:
-        """Treat all branches alike again."""
-        self.is_shielded = None
-        self.waiting = [*self._exposed, *(self.waiting or ())]
+        """Return whether the cancel is held back for the cleanup of other branches than this one."""
+        return self.shield is not None and not self.shield.covers(branch)
 
     @property
     def lets_finish(self) -> bool:
@@ -153,8 +186,8 @@ class Gate:
         if branch is not None and self._is_shut_out(branch):
             return Wait()  # never admitted
         if branch is not None and self._awaits_cancel(branch):
-            self._exposed.append(Wait())
-            return self._exposed[-1]
+            self._waiting_for_cancel.append(Wait())
+            return self._waiting_for_cancel[-1]
         if branch is not None and (barred := self._waits_at_bar(branch)) is not None:
             barred.append(Wait())
             return barred[-1]

@@ -41,7 +41,7 @@ class Residence:
 
     verdicts: frozenset[Literal["cancel", "timeout"]] = frozenset()
     progress: MapProgress | None = None
-    _pins = _pins_if_cancelled = 0
+    _pins = 0
     _upcoming: Upcoming | None = None
     _linger: asyncio.TimerHandle | None = None
 
@@ -112,22 +112,15 @@ class Residence:
         finally:
             self._pins -= 1
 
-    @contextmanager
-    def pinned_if_cancelled(self) -> Iterator[None]:
-        """Keep a cancelled run from being parked during a wait that has neither a timer nor a request."""
-        self._pins_if_cancelled += 1
-        try:
-            yield
-        finally:
-            self._pins_if_cancelled -= 1
-
     def _keeps_cleanup(self) -> bool:
         """Return whether a cleanup waits for time or a limit. Parked, it would be claimed again at once."""
         if self._pins:
             return True
         if self._claim.state.cancel != "cancelling":
             return False
-        return self._pins_if_cancelled > 0 or self._gate.is_shielded is not None or self._outlook()[0] is not None
+        if self.scheduler.queued_for_limits or self._gate.is_cancel_held_back:
+            return True
+        return self._outlook()[0] is not None
 
     def activate(self, *, is_stored: bool = False) -> None:
         """Mark the run as executing again. If that `is_stored`, nothing is sent."""

@@ -34,7 +34,10 @@ class Scheduler:
         moved: the branches that were suspended since the run was last parked, each with its coroutine.
         answers: by position, what to call when a request closes or a child run ends.
         deliveries: outcomes that are in the journal, and wait for their turn.
+        queued_for_limits: the branches that wait for the limit of a step. Such a wait has no timer and no request.
     """
+
+    queued_for_limits: set[Branch] | None = None
 
     def __init__(self, claim: Claim, pump: Callable[[], None]) -> None:
         self.claim, self.loop, self.pump = claim, claim.owner.loop, pump
@@ -134,6 +137,16 @@ class Scheduler:
             then(*arguments)
 
         return end
+
+    @contextmanager
+    def waiting_for_limit(self, branch: Branch) -> Iterator[None]:
+        """Count a branch among `queued_for_limits` for this block."""
+        queued = self.queued_for_limits = self.queued_for_limits or set()
+        queued.add(branch)
+        try:
+            yield
+        finally:
+            queued.remove(branch)
 
     @contextmanager
     def outcomes_held(self) -> Iterator[None]:

@@ -65,7 +65,7 @@ class Shield:
         if branch.task not in self._scheduler.branches or type(branch.wait) is Join:
             return False
         is_stopping = branch.step is not None and branch.has_pending_cancel
-        if is_stopping and self._clock.shield_ends_at is not None:
+        if is_stopping and self._clock.is_timing_shield:
             return True  # a second cancel would interrupt the step's own cleanup
         return self.covers(branch) and (branch.is_foreign or not self._waits_in_vain(branch, ends_at))
 

@@ -142,7 +142,7 @@ class _ChildCall(RunCall):
 
         A queued child run ends in the commit that cancels its parent.
         """
-        return "cancel" in self.attempt.gate.holds and decode(outcome)["status"] == "cancelled"
+        return self.attempt.gate.is_cancel_pending and decode(outcome)["status"] == "cancelled"
 
     def withdraw(self) -> None:
         """Cancel the child run, whose outcome is no longer needed."""

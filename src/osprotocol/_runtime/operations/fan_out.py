@@ -145,7 +145,7 @@ class FanOut(BranchGroup):
 
     def _on_error(self, branch: Branch, error: BaseException) -> None:
         attempt = self._attempt
-        if self._is_closed or attempt.cancellation.is_held_back:
+        if self._is_closed or attempt.gate.is_cancel_held_back:
             attempt.cancellation.note_error(error)  # the group raises the run's cancel instead
         stops = isinstance(error, ChapterEnded) or (self.stops and not isinstance(error, asyncio.CancelledError))
         if stops and self._is_closed and attempt.cancellation.lets_others_clean_up():
