@@ -1,4 +1,17 @@
-"""One try of a step: its timeout, its thread or process, and whether it finished, failed or was cut off."""
+"""Executes one try of a step: on the event loop, in a thread or in a process, and under the step's timeouts.
+
+`Try` observes what happens to the function, and `step_ending.py` decides what that means.
+
+The engine interrupts a step by cancelling the asyncio task of its branch. The task outlives the try, and asyncio counts
+its cancels (`Task.cancelling`). That count is the only evidence that an async function has caught a `CancelledError`.
+So a cancel stays pending until the last decision that needs it, and is then taken back with `Branch.uncancel`, or it
+would be held against the branch's next step. Each call takes back one cancel, if one is pending:
+
+- The `CancelledError` comes out of the function: `Try._raise_cause_of_cancel`, at once.
+- The function catches its own timeout and returns: `Try._accept`, after the ending is decided.
+- The function catches the run's cancel or stop: `steps.py`, when it acts on the ending.
+- An undo is withdrawn: `Branch.end_withdrawal`, before the next undo.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +20,8 @@ import contextvars
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from enum import Enum, auto
 from functools import partial
-from typing import Any
+from typing import Any, assert_never
 
 from osprotocol._foundation.tasks import within
 from osprotocol._introspection.finished_frames import clear_finished_frames
@@ -25,6 +37,14 @@ from osprotocol._runtime.operations.discarded_results import warn_earlier_retry
 from osprotocol._runtime.operations.interruption import is_worker_stopping, may_come_from_sigterm, wait_for_stop_notice
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.operations.step_ending import (
+    CancelCause,
+    Ending,
+    FunctionExit,
+    TryObservation,
+    cancel_cause_of,
+    ending_of,
+)
 from osprotocol._runtime.operations.step_retries import has_error_callbacks
 from osprotocol._runtime.operations.step_start import withdraw_start
 from osprotocol._runtime.operations.step_timeouts import TryTimer
@@ -32,29 +52,24 @@ from osprotocol._runtime.signals import StoppedEarly, Unwind
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import encode
 from osprotocol._values.serialization.codec import Stable
-from osprotocol.errors import (
-    OSProtocolError,
-    StepCrashedError,
-)
+from osprotocol.errors import OSProtocolError, StepCrashedError, StepTimedOutError
 from osprotocol.workflow import running
 
 _NOT_STARTED = object()
-
-
-class Ending(Enum):
-    """How a try ended. After `CUT_OFF`, nobody knows how much of its work is done."""
-
-    FINISHED = auto()
-    FAILED = auto()
-    CUT_OFF = auto()
+"""What a thread returns instead of calling the function, if its try was abandoned before the thread started."""
 
 
 class Try:
     """One call of a step's function.
 
+    Args:
+        call: the call of the step, which all its tries share.
+        slots: the pool in which the caller has taken a slot for the try; None on the event loop.
+        number: of the try, from 1.
+
     Attributes:
-        step: what its code sees of it. None until the function is about to be called.
-        abandoned_thread: ends with the thread that outlasts the try, if one does.
+        step: what `current_step()` returns to the function. None until the function is about to be called.
+        abandoned_thread: the future of the function's thread, if the try has stopped waiting for that thread.
     """
 
     __slots__ = (
@@ -68,39 +83,50 @@ class Try:
         self.step: RunningStep | None = None
         self._is_cleanup = call.attempt.cancellation.is_delivered
         self.abandoned_thread: asyncio.Future[Any] | None = None
-        self._has_thread = self._is_discarded = False
+        self._has_thread = False  # a thread has picked up the call
+        self._is_discarded = False  # the failure is recorded as a discarded result, of which a retry warns
         self._has_timeout = call.definition.options.has_timeout
 
-    # --------------------------------------------------------------- the verdict
+    # ----------------------------------------------------------------- observing
 
     def ending(self, error: BaseException | None) -> Ending:
-        """Return how the try ended, given what it raised; None if its function returned. Only this decides that."""
-        step = self.step
-        if step is None:
-            return Ending.FAILED
-        attempt, branch = self._call.attempt, self._call.branch
-        is_unwanted = step.is_stopped or branch.is_withdrawn or attempt.claim.is_over or self.is_cancelled
-        if error is not None:
-            has_died = isinstance(error, StepCrashedError) or is_worker_stopping(attempt)
-            return Ending.CUT_OFF if is_unwanted or has_died or step.timeout_error else Ending.FAILED
-        if not (is_unwanted or self.abandoned_thread is not None):
-            return Ending.FINISHED  # also if it has caught its own timeout, and chosen this result
-        return Ending.CUT_OFF if step.has_seen_stop or self._has_caught_cancel() else Ending.FINISHED
+        """Return how the try ended.
 
-    def _has_caught_cancel(self) -> bool:
-        """Return whether a function that has returned was cancelled. No exception reaches a thread."""
-        branch = self._call.branch
-        return self.abandoned_thread is None and (branch.is_withdrawn or branch.has_pending_cancel)
+        Args:
+            error: what the try raised; None if its function returned.
+        """
+        if self.step is None:
+            return ending_of(FunctionExit.NOT_CALLED, TryObservation())
+        return ending_of(self._exit_for(error), self._observe(self.step))
+
+    def _exit_for(self, error: BaseException | None) -> FunctionExit:
+        if error is None:
+            return FunctionExit.RETURNED if self.abandoned_thread is None else FunctionExit.RETURNED_LATE
+        if isinstance(error, StepTimedOutError):
+            return FunctionExit.RAISED_TIMEOUT
+        return FunctionExit.CRASHED if isinstance(error, StepCrashedError) else FunctionExit.RAISED
+
+    def _observe(self, step: RunningStep) -> TryObservation:
+        """Return what has happened to the try so far. Any `await` makes the observation stale."""
+        attempt, branch = self._call.attempt, self._call.branch
+        return TryObservation(
+            is_cancelled=self.is_cancelled,
+            is_cleanup=self._is_cleanup and not branch.rolls_back,
+            is_claim_over=attempt.claim.is_over,
+            is_stopped=step.is_stopped,
+            is_withdrawn=branch.is_withdrawn,
+            has_timed_out=step.timeout_error is not None,
+            is_worker_stopping=is_worker_stopping(attempt),
+            has_seen_stop=step.has_seen_stop,
+            has_pending_cancel=branch.has_pending_cancel,
+        )
 
     @property
     def is_cancelled(self) -> bool:
-        """Whether the run's code has received a cancel since the try began. None reaches an undo."""
+        """Whether the run's code has received its cancel since the try began. No cancel reaches a saga's undo."""
         return self._call.attempt.cancellation.is_delivered and not (self._is_cleanup or self._call.branch.rolls_back)
 
-    @property
-    def is_stopped(self) -> bool:
-        """Whether its run has told it to stop, ahead of a timeout or a cancel."""
-        return self.step is not None and self.step.is_stopped
+    # ----------------------------------------------------------------- recording
 
     def failure_entry(self, error: BaseException) -> c.Entry:
         """Return the record of a failure that no code will see."""
@@ -108,11 +134,11 @@ class Try:
         return self._call.entry(kind, encode(error_info(error)), self.started_at)
 
     def _discard_result(self) -> None:
-        """Record that the function has returned although it was cut off, so that a retry which repeats it says so."""
+        """Record that the function returned although it was cut off, so that a retry warns before repeating it."""
         call = self._call
         self._is_discarded = not call.definition.options.at_most_once  # or else a person decides, and needs no warning
         is_recorded_by_cancel = self.is_cancelled and self.abandoned_thread is None
-        if is_recorded_by_cancel:
+        if is_recorded_by_cancel:  # `steps.py` records `failure_entry` as it delivers the cancel
             return
         call.attempt.out.record_late(self.failure_entry(StoppedEarly()))
         if self._is_discarded:
@@ -121,10 +147,12 @@ class Try:
     # ----------------------------------------------------------------- executing
 
     async def execute(self) -> tuple[bytes, Any]:
-        """Call the function, and release its slot. Return the result as it is stored, and as the workflow gets it.
+        """Call the function, and release the slot. Return the result as it is stored, and as the workflow gets it.
 
         Raises:
-            StoppedEarly: the function returned, but was cut off.
+            Exception: what the function raised, or what cut it off. Pass the error to `ending`.
+            StoppedEarly: the function returned, but was cut off; or its run told it to stop.
+            CancelledError, Unwind: the run is cancelled, or leaves this worker.
         """
         call, slots, claim = self._call, self._slots, self._call.attempt.claim
         try:
@@ -141,23 +169,27 @@ class Try:
         attempt, branch, definition = self._call.attempt, self._call.branch, self._call.definition
         step, timer, variables = self._begin(enter_span)
         function, args, kwargs = step.call
-        outcome: tuple[bytes, Any] | None = None
+        outcome: tuple[bytes, Any] | None = None  # stays None if the try raises
         try:
             if definition.options.process:
-                return (outcome := await within(variables, _in_process(self._call, step, timer, args, kwargs)))
+                # The process encodes the result, and the timer starts once the process has imported the function.
+                outcome = await within(variables, _in_process(self._call, step, timer, args, kwargs))
+                return outcome
             if timer is not None:
                 timer.start()
             if definition.is_async:
                 awaited = released_async if DJANGO in sys.modules else within
                 value = await awaited(variables, variables.run(function, *args, **kwargs))
-                value = value if type(value) in SCALARS else variables.run(definition.result.drain, value)
+                if type(value) not in SCALARS:
+                    value = variables.run(definition.result.drain, value)
             else:
                 value = await self._in_thread(step, variables)
-            return (outcome := self._accept(step, value))
-        except (SystemExit, KeyboardInterrupt) as error:
+            outcome = self._accept(step, value)
+            return outcome
+        except (SystemExit, KeyboardInterrupt) as error:  # asyncio would let these end the event loop
             raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
         except asyncio.CancelledError as error:
-            self._raise_reason_of_cancel(step, error)
+            self._raise_cause_of_cancel(step, error)
             raise
         except Exception as error:
             await self._wait_if_terminated(step, timer, error)
@@ -168,7 +200,7 @@ class Try:
                 timer.cancel()
             attempt.end_step(branch, step, has_failed=outcome is None and not self.is_cancelled)
             if outcome is None or self.is_cancelled:
-                step.store_checkpoint()
+                step.store_checkpoint()  # in the other case the step completes, which deletes its checkpoint
 
     def _begin(self, enter_span: Callable[[], None] | None) -> tuple[RunningStep, TryTimer | None, contextvars.Context]:
         """Register the step as running. Return it with its timer and its context variables."""
@@ -196,13 +228,19 @@ class Try:
         return step, timer, variables
 
     def _accept(self, step: RunningStep, value: Any) -> tuple[bytes, Any]:
-        """Encode what the function has returned, if that is the result of finished work."""
-        attempt, definition = self._call.attempt, self._call.definition
-        if self.ending(None) is Ending.CUT_OFF:
+        """Return the function's result as it is stored, and as the workflow gets it.
+
+        Raises:
+            StoppedEarly: the result is discarded. A cancel that the function has caught stays pending, for `steps.py`.
+        """
+        attempt, branch, definition = self._call.attempt, self._call.branch, self._call.definition
+        # `TryObservation.is_unwanted`, without the cost of an observation for every step.
+        is_unwanted = step.is_stopped or branch.is_withdrawn or attempt.claim.is_over or self.is_cancelled
+        if is_unwanted and self.ending(None) is Ending.DISCARDED:
             self._discard_result()
             raise StoppedEarly
         if step.timeout_error is not None:
-            self._call.branch.uncancel()
+            branch.uncancel()  # the timer's cancel; only after `ending`, which looks for a pending one
             text = f"step {step.name} caught its timeout and returned, so it counts as finished, even in a retry"
             attempt.claim.warn_once(f"{text}; if work is left, raise the CancelledError again")
         outcome = definition.result.dump(value, partial(report_losses, attempt))
@@ -210,41 +248,59 @@ class Try:
             attempt.keep_task_result(definition, outcome)
         return outcome
 
-    def _raise_reason_of_cancel(self, step: RunningStep, error: asyncio.CancelledError) -> None:
-        """Raise why the wait for the function was cancelled, unless that was the run's cancel."""
-        attempt, branch = self._call.attempt, self._call.branch
+    def _raise_cause_of_cancel(self, step: RunningStep, error: asyncio.CancelledError) -> None:
+        """Raise the error that says why the wait for the function was cancelled.
+
+        Return if the cause is the run's cancel, for which the caller raises `error` again.
+        """
         step.give_up()
-        if attempt.claim.is_over:
-            raise Unwind from None
-        branch.uncancel()
-        if step.timeout_error is not None:
-            raise step.timeout_error from None
-        if attempt.cancellation.is_delivered and not branch.rolls_back:
-            return
-        if branch.is_withdrawn:
-            raise Withdrawn from None
-        if step.is_stopped:
-            raise StoppedEarly from None
-        raise RuntimeError(f"the step cancelled itself: {error}") from error
+        cause = cancel_cause_of(self._observe(step))
+        if cause is not CancelCause.CLAIM_OVER:
+            self._call.branch.uncancel()  # the task continues, with a retry, a handler or a cleanup
+        match cause:
+            case CancelCause.CLAIM_OVER:
+                raise Unwind from None
+            case CancelCause.TIMED_OUT:
+                assert step.timeout_error is not None
+                raise step.timeout_error from None
+            case CancelCause.RUN_CANCELLED:
+                return
+            case CancelCause.WITHDRAWN:
+                raise Withdrawn from None
+            case CancelCause.STOPPED:
+                raise StoppedEarly from None
+            case CancelCause.SELF_CANCELLED:
+                raise RuntimeError(f"the step cancelled itself: {error}") from error
+            case _:
+                assert_never(cause)
 
     async def _wait_if_terminated(self, step: RunningStep, timer: TryTimer | None, error: Exception) -> None:
-        """Delay the verdict on a try whose subprocess may have got a deploy's SIGTERM before the worker."""
-        if not may_come_from_sigterm(error) or self.ending(error) is Ending.CUT_OFF:
+        """Delay the ending of a try whose subprocess may have got a deploy's SIGTERM before the worker.
+
+        If the worker gets the signal meanwhile, the try ends as `WORKER_STOPPING` instead of `FAILED`.
+        """
+        if not may_come_from_sigterm(error) or self.ending(error) is not Ending.FAILED:
             return
         if timer is not None:
-            timer.cancel()
+            timer.cancel()  # the function has ended in time
         try:
             await wait_for_stop_notice(self._call.attempt)
         except asyncio.CancelledError as cancel:
-            self._raise_reason_of_cancel(step, cancel)
+            self._raise_cause_of_cancel(step, cancel)
             raise
 
     def _on_error(self, step: RunningStep) -> None:
-        attempt, branch = self._call.attempt, self._call.branch
-        if branch.is_withdrawn and (branch.rolls_back or not attempt.cancellation.is_delivered):
+        """Prepare for the function's error to leave the try.
+
+        Raises:
+            Withdrawn: instead of that error, for which no code waits.
+        """
+        observed = self._observe(step)
+        if observed.is_withdrawn and not observed.has_run_cancel:
             raise Withdrawn from None
-        if is_worker_stopping(attempt):
-            attempt.worker.running.record_now((step,))
+        if observed.is_worker_stopping:
+            # The try may leave no outcome, so the journal has to say that the step was running.
+            self._call.attempt.worker.running.record_now((step,))
 
     # ------------------------------------------------------------------- threads
 
@@ -255,12 +311,13 @@ class Try:
             attempt.worker.threads.hurry_next()
         call_function = self._call_with_django if DJANGO in sys.modules else self._call_function
         future = attempt.worker.loop.run_in_executor(attempt.worker.threads, partial(call_function, step, variables))
-        if attempt.claim.state.line is not None or attempt.claim.state.parent is not None:
+        may_have_concurrency_limit = attempt.claim.state.line is not None or attempt.claim.state.parent is not None
+        if may_have_concurrency_limit:
             attempt.cancellation.watch_thread(future, step.ref)
         try:
             value = await asyncio.shield(future)
         except asyncio.CancelledError:
-            self._abandon(future)
+            self._abandon(step, future)
             raise
         return await released_async(variables, value) if isinstance(value, Coroutine) else value
 
@@ -269,7 +326,10 @@ class Try:
             return self._call_function(step, variables, has_django=True)
 
     def _call_function(self, step: RunningStep, variables: contextvars.Context, *, has_django: bool = False) -> Any:
-        self._has_thread = True  # each side sets its flag before it reads the other's
+        """Call the function in the current thread, and return its result, or `_NOT_STARTED`."""
+        # This races with `_abandon` on the event loop. Each side sets its own attribute before it reads the other's,
+        # so `_abandon` never concludes that a function was not called when it is.
+        self._has_thread = True
         if self.abandoned_thread is not None:
             return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         definition = self._call.definition
@@ -307,29 +367,31 @@ class Try:
         if not needs_variables:
             clear_finished_frames(error)
 
-    def _abandon(self, future: asyncio.Future[Any]) -> None:
-        """Leave the thread running. Its outcome is recorded late, and only a retry can use it."""
+    def _abandon(self, step: RunningStep, future: asyncio.Future[Any]) -> None:
+        """Leave the thread running. Its outcome is recorded late, and only a retry can use that outcome."""
         call, attempt = self._call, self._call.attempt
-        self.abandoned_thread = future
+        self.abandoned_thread = future  # before `_has_thread` is read; see `_call_function`
         attempt.worker.threads.abandon(future, attempt.claim.id, call.name)
         future.add_done_callback(self._record_late)
-        is_unwanted = call.branch.is_withdrawn or self.is_cancelled or self.is_stopped  # or else it timed out
-        if is_unwanted and not self._has_thread:
+        # Otherwise the step has timed out, or the claim is over.
+        is_stopped_by_run = call.branch.is_withdrawn or self.is_cancelled or step.is_stopped
+        if is_stopped_by_run and not self._has_thread:
             withdraw_start(call)
         report_thread(attempt, (call.name, call.position), self._number, future)
         if attempt.claim.is_over:
             return
-        has_successor_in_code = is_unwanted and not (call.branch.rolls_back or attempt.gate.is_halted)
+        has_successor_in_code = is_stopped_by_run and not (call.branch.rolls_back or attempt.gate.is_halted)
         if has_successor_in_code or attempt.cancellation.has_concurrency_limit():
-            attempt.cancellation.add_thread(call.position, call.name, future)
+            attempt.cancellation.add_thread(call.position, call.name, future)  # what follows waits for the thread
 
     def _record_late(self, done: asyncio.Future[Any]) -> None:
+        """Record the outcome of an abandoned thread that has ended."""
         if done.cancelled():
             return
         call, error = self._call, done.exception()
         if error is None and done.result() is _NOT_STARTED:
             return
-        if error is None and self.ending(None) is Ending.CUT_OFF:
+        if error is None and self.ending(None) is Ending.DISCARDED:
             self._discard_result()
             return
         if error is not None:
@@ -337,7 +399,8 @@ class Try:
             clear_finished_frames(error)
         else:
             try:
-                entry = call.result_entry(call.definition.result.dump(done.result())[0], self.started_at)
+                data, _ = call.definition.result.dump(done.result())
+                entry = call.result_entry(data, self.started_at)
             except OSProtocolError as unstorable:
                 entry = self.failure_entry(unstorable)
         call.attempt.out.record_late(entry)

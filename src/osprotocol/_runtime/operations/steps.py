@@ -20,11 +20,11 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.pools.slots import Slots
 from osprotocol._runtime.failures import traceback_of
 from osprotocol._runtime.operations.doubts import warn_of_new_id
-from osprotocol._runtime.operations.interruption import is_worker_stopping
 from osprotocol._runtime.operations.matching import check_recorded, load, replay_outcome
 from osprotocol._runtime.operations.single_use import note_replayed
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.operations.step_checkpoint import load_checkpoint
+from osprotocol._runtime.operations.step_ending import Ending
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
 from osprotocol._runtime.operations.step_limit import (
     LimitedTries,
@@ -35,7 +35,7 @@ from osprotocol._runtime.operations.step_limit import (
 from osprotocol._runtime.operations.step_retries import PlannedRetry, plan_retry, wait_for_retry
 from osprotocol._runtime.operations.step_reuse import reuse_earlier_work
 from osprotocol._runtime.operations.step_start import begins_at_once, start_entry, wait_to_begin
-from osprotocol._runtime.operations.step_try import Ending, Try
+from osprotocol._runtime.operations.step_try import Try
 from osprotocol._runtime.operations.task_call import PlainTaskCall
 from osprotocol._runtime.operations.transactional import add_receipt
 from osprotocol._runtime.operations.unread_rejections import pass_rejections
@@ -44,11 +44,7 @@ from osprotocol._runtime.replay.records import CUT_OFF, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._values.json import decode, encode
-from osprotocol.errors import (
-    NotAwaitedError,
-    StepTimedOutError,
-    WorkflowDefinitionError,
-)
+from osprotocol.errors import NotAwaitedError, WorkflowDefinitionError
 from osprotocol.protocol.retry import RetryLater
 from osprotocol.workflow import step_definition
 
@@ -223,10 +219,35 @@ def _is_step_error(error: BaseException) -> TypeGuard[Exception]:
 
 
 async def _judge_error(call: StepCall, failed: Try, error: Exception, failures: int) -> _Failure | PlannedRetry | None:
-    """Return what follows a try that raised; None if it does not count. `failures` includes this one."""
-    is_cut_off = failed.ending(error) is Ending.CUT_OFF
-    if is_cut_off and await _leaves_no_outcome(call, failed, error):
-        return None
+    """Act on the ending of a try that raised.
+
+    Args:
+        call: the call of the step.
+        failed: the try.
+        error: what the try raised.
+        failures: how many tries have failed, including this one.
+
+    Returns:
+        The step's failure or its next retry. None if the try does not count, and the step begins again.
+
+    Raises:
+        CancelledError, Unwind, BranchStopped: the run is cancelled, leaves this worker, or has stopped the branch.
+    """
+    ending = failed.ending(error)
+    match ending:
+        case Ending.RUN_CANCELLED:
+            await _end_cancelled(call, failed.failure_entry(error))
+        case Ending.CLAIM_OVER:
+            raise Unwind from None
+        case Ending.STOPPED:
+            call.branch.uncancel()  # the stop's cancel, which is still pending if the function has caught it
+            await call.attempt.cancellation.wait_for_stop(call.branch)
+        case Ending.WORKER_STOPPING:
+            _leave_to_next_worker(call.attempt)
+            return None
+        case _:
+            pass  # a failure of the step itself
+    is_cut_off = ending is Ending.CUT_OFF_ALONE
     if pause_ms_of(error) is not None and call.definition.options.limit is None:
         error = pause_without_limit(call, error)
     trace = _trace_of_try(call, error, failures)
@@ -253,25 +274,15 @@ async def _prepare(call: StepCall) -> Slots | None:
     return None if call.definition.is_async else attempt.worker.threads.slots
 
 
-async def _leaves_no_outcome(call: StepCall, cut_off: Try, error: Exception) -> bool:
-    """Handle a try that its run or its worker cut off. Return False if it was cut off alone, and so is a failure.
+def _leave_to_next_worker(attempt: Attempt) -> None:
+    """Give up the run of a step that the worker's shutdown has cut off, now or when its other steps have ended.
 
     Raises:
-        CancelledError, Unwind: the run is cancelled, or leaves this worker.
+        Unwind: the run leaves this worker now.
     """
-    attempt = call.attempt
-    if cut_off.is_cancelled:
-        await _end_cancelled(call, cut_off.failure_entry(error))
-    if attempt.claim.is_over:
-        raise Unwind from None
-    if cut_off.is_stopped:
-        call.branch.uncancel()
-        await attempt.cancellation.wait_for_stop(call.branch)
-    if isinstance(error, StepTimedOutError) or not is_worker_stopping(attempt):
-        return False
     if attempt.scheduler.busy:  # the run is parked when its other steps have ended
         attempt.gate.hold("shutdown")
-        return True
+        return
     attempt.out.transact(attempt.claim.hand_over)  # the next worker executes the step again
     attempt.residence.leave(None)
     raise Unwind from None
@@ -296,15 +307,16 @@ async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: Bas
     raise failure_of(call, info, copy)
 
 
-async def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
+async def _end_cancelled(call: StepCall, outcome: c.Entry) -> NoReturn:
     """Record the late outcome of a step that ended although its run was cancelled, and deliver the cancel.
 
     Raises:
         CancelledError: always.
     """
     call.attempt.out.record_late(outcome)
+    # A cancel that is still pending has reached the step, so `Try` must not take back one that the function caught.
     has_caught_cancel = call.branch.uncancel()
     if not has_caught_cancel and "spreading" in call.attempt.gate.holds:
-        # It is on its way through hosted code, which must not get it twice.
+        # The cancel is on its way through hosted code, which must not get it twice.
         await call.attempt.scheduler.wait_on(call.branch, call.attempt.gate.enqueue())
     raise asyncio.CancelledError(call.attempt.claim.state.cancel_reason or "cancelled")
