@@ -82,7 +82,7 @@ class Office:
 
     async def beat(self) -> None:
         """Write the worker's heartbeat. That follows real time, so after a jump the worker seems to be blocked."""
-        if self.engine.store.owner is not None:
+        if self.engine.store.owned.worker_key is not None:
             self.engine._membership._beat()
             await self.engine.writer.drain()
 

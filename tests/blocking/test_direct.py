@@ -155,13 +155,13 @@ def test_the_starts_that_arrive_meanwhile_share_commits(engine, monkeypatch):
             pool.submit(osprotocol.start, doubled, number)
             assert queued.acquire(timeout=PATIENCE_S)
 
-    before = engine.store.commits
+    before = engine.store.counters.commits
     before_next(monkeypatch, engine.store, "commit", start_others)
     monkeypatch.setattr("osprotocol._store.writer._QUICK_COMMIT_S", 0)  # or the disk's speed decides a batch's size
     with ThreadPoolExecutor(8) as pool:
         osprotocol.start(doubled, 1)
     assert len(ids()) == 9
-    assert engine.store.commits - before <= 3
+    assert engine.store.counters.commits - before <= 3
 
 
 def test_a_signal_handler_may_start_a_run_during_a_start(engine, monkeypatch):

@@ -93,10 +93,10 @@ class Album:
         """The process may die here. Called on any of its threads."""
         engine = life.engine
         if engine is None or is_committing():
-            self._take(point, life, memory, 0 if engine is None else engine.store.commits)
+            self._take(point, life, memory, 0 if engine is None else engine.store.counters.commits)
             return
         with engine.store.lock:
-            self._take(point, life, memory, engine.store.commits)
+            self._take(point, life, memory, engine.store.counters.commits)
 
     def _take(self, point: str, life: Life, memory: Memory, commits: int) -> None:
         with self._lock:

@@ -47,7 +47,7 @@ class SharedClock(VirtualClock):
             engine.store._listener._is_needed = lambda: True
             engine.store.follow()
         for engine in engines:
-            heard = {other: other.store.external_commits for other in engines if other is not engine}
+            heard = {other: other.store.counters.external_commits for other in engines if other is not engine}
             if heard:
                 engine.store._listener.send(NotifyPayload())
             while any(not _has_heard(*one) for one in heard.items()):  # noqa: ASYNC110 - a thread brings it about
@@ -60,6 +60,6 @@ def _has_heard(engine: Any, count: int) -> bool:
         return True
     store = engine.store
     return bool(
-        store.external_commits > count
-        and (engine.router._external_commits == store.external_commits or not engine.router.is_interested())
+        store.counters.external_commits > count
+        and (engine.router._external_commits == store.counters.external_commits or not engine.router.is_interested())
     )

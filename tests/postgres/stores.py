@@ -64,8 +64,9 @@ def join(store: Store) -> int:
         store.liveness.register(key)
         return key
 
-    store.owner = commit(store, register).operations[0].result
-    return store.owner
+    key: int = commit(store, register).operations[0].result
+    store.owned.set_worker(key)
+    return key
 
 
 def noting(key: int, value: str = "null") -> Callable[[Transaction], Any]:

@@ -122,14 +122,14 @@ async def test_through_a_server_it_takes_no_more(database, trips):
 async def test_a_batch_that_keeps_conflicting_shrinks_and_keeps_its_order(database):
     async with backlog(database, fails) as (client, ids):
         store = client._engine.store
-        after = store.after
+        after = store.before_commit
 
         def conflict_if_large(transaction):
             if len(list(transaction.altered)) > 20:
                 raise OutdatedError()
             after(transaction)
 
-        store.after = conflict_if_large
+        store.before_commit = conflict_if_large
         await client.retry_many()
         assert [run.origin.run_id async for run in client.runs(status="pending")] == ids[::-1]
 

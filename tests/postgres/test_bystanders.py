@@ -70,7 +70,7 @@ async def test_a_run_that_ends_before_its_start_returns_needs_no_periodic_check(
     async with connect(url), connect(url, worker=False) as web:
         store, has_heard_end = web._engine.store, threading.Event()
         store.follow(3_600)
-        await until(lambda: store.external_commits)
+        await until(lambda: store.counters.external_commits)
         announce, signal = store._announce, store._signal_threads
 
         def hear(runs):
@@ -109,7 +109,7 @@ async def test_a_worker_of_another_queue_does_not_search_for_a_run(url, trips):
     async with connect(f"{url}&application_name=other", queues=["reports"]) as other, connect(url, worker=False) as web:
         store = other._engine.store
         for number in range(30):
-            heard = store.external_commits
+            heard = store.counters.external_commits
             await web.start_many(mail, [number])
             await until(lambda heard=heard: other._engine.router._external_commits > heard)
             await other._engine.writer.drain()

@@ -104,7 +104,7 @@ async def test_a_worker_whose_registration_is_not_acknowledged_joins_once(server
     send, registrations = Store._send, []
 
     def send_and_lose(store: Store, connection: Any, transaction: Any) -> Any:
-        if not store.owner and connection.rows("SELECT id FROM workers", ()):
+        if not store.owned.worker_key and connection.rows("SELECT id FROM workers", ()):
             registrations.append(transaction)
             proxy.lose_next("answer" if len(registrations) == 1 else "")
         return send(store, connection, transaction)

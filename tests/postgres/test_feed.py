@@ -153,11 +153,11 @@ async def test_what_a_process_did_not_live_to_tell_is_found(server: Server, monk
         key = start(killed, "watched")
         await until(lambda: key in other.change_queue.take())
         monkeypatch.setattr(PostgresTransaction, "notify_payload", lambda self, me: None)
-        other.ready = 0
+        other.pending_work.take_ready()
 
         def is_found() -> bool:
             commit(killed, noting(key))
             return key in other.change_queue.take()
 
         await until(is_found)
-        assert other.ready
+        assert other.pending_work.ready

@@ -234,7 +234,7 @@ class Site:
     def announce(self, run):
         payload = NotifyPayload()
         payload.note(self.engine.store.loop_reader.find(run.id), 1)
-        self.engine.store.has_external_commits = False
+        self.engine.store.worker_status_check.mark_done()
         self.claimer.on_announced(1, self.engine.store._new_runs.predict(payload))
 
     async def result_of(self, word):

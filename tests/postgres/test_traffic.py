@@ -191,18 +191,18 @@ def test_a_search_goes_on_to_other_workflows_if_the_oldest_runs_are_locked(url):
 @pytest.mark.usefixtures("only_when_told")
 async def test_runs_that_were_locked_and_not_claimed_are_announced_again(url):
     with stores(url, 2) as [first, second]:
-        await until(lambda: second.external_commits > 0)
+        await until(lambda: second.counters.external_commits > 0)
         waiting(first, 3)
-        await until(lambda: second.ready >= 3)
-        before = second.ready
+        await until(lambda: second.pending_work.ready >= 3)
+        before = second.pending_work.ready
         commit(first, lambda transaction: transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 9, "[]", "[]"))
-        await until(lambda: second.ready == before + 2)
+        await until(lambda: second.pending_work.ready == before + 2)
 
 
 @pytest.mark.usefixtures("only_when_told")
 async def test_the_steps_of_a_run_that_goes_on_reach_those_who_watch(url):
     with stores(url, 2) as [worker, watcher]:
-        worker.owner = 1
+        worker.owned.set_worker(1)
         key, events = start(worker, "run", owner=1), []
         for count in (3, 4):
             commit(worker, noting(key))
@@ -341,6 +341,6 @@ async def test_scans_that_overlap_give_no_worker_a_second_share(url, monkeypatch
         client._engine.worker.accepts = False
         client._engine.worker.claimer.on_ready = lambda runs=1: granted.append(runs)
         await other.start_many(page, range(200))
-        scans = store.external_commits
-        await until(lambda: store.external_commits > scans + 3 and sum(granted) >= 200)
+        scans = store.counters.external_commits
+        await until(lambda: store.counters.external_commits > scans + 3 and sum(granted) >= 200)
         assert sum(granted) < 400

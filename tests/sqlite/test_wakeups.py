@@ -134,7 +134,7 @@ async def test_a_bystander_does_not_read_after_every_commit(path, monkeypatch) -
     async with following(path) as engine, terminal(path):
         for number in range(50):
             await echo.start(number)
-        assert 0 < engine.store.external_commits <= change_feed._MOST_NEEDLESS
+        assert 0 < engine.store.counters.external_commits <= change_feed._MOST_NEEDLESS
 
 
 def test_a_process_that_is_alone_sends_no_signal(path) -> None:

@@ -43,13 +43,13 @@ class ChangeRouter(Interest):
     def __init__(
         self, worker: Worker, timers: DueTimers, *, watch: WriteWatcher | None, on_deleted: Callable[[], None]
     ) -> None:
-        super().__init__()
         self._store = worker.store
+        self._counters = worker.store.counters
         self._worker = worker
         self._timers = timers
         self._on_deleted = on_deleted
         self._subscribers: dict[asyncio.Event, None] = {}
-        self._deletions = self._external_commits = self._failovers = self._losses = 0
+        self._deletions = self._external_commits = self._failovers = self._lossy_failovers = 0
         self._outdated: set[int] = set()
         self._is_reloading = self._is_closed = False
         self._served = WorkflowCache(partial(self._names_served, with_callbacks=False))
@@ -142,15 +142,15 @@ class ChangeRouter(Interest):
 
     def distribute(self, changes: dict[int, Change]) -> None:
         """Pass committed changes, from this process or another, to everything here that depends on them."""
-        if self._store.failovers != self._failovers:
+        if self._counters.failovers != self._failovers:
             self._on_failover()
         if self._outdated and not self._is_reloading:
             self._reload()
-        if self._store.deletions != self._deletions:
-            self._deletions = self._store.deletions
+        if self._counters.deletions != self._deletions:
+            self._deletions = self._counters.deletions
             self.notify_deleted()
-        if self._store.external_commits != self._external_commits:
-            self._external_commits = self._store.external_commits
+        if self._counters.external_commits != self._external_commits:
+            self._external_commits = self._counters.external_commits
             self.wake_subscribers()
             if self.membership is not None:
                 self.membership.on_notification()
@@ -179,12 +179,12 @@ class ChangeRouter(Interest):
 
     def _on_failover(self) -> None:
         """Distrust what this process knows of runs: the new server may lack their last events."""
-        self._failovers, self._outdated = self._store.failovers, set(self.listeners)
+        self._failovers, self._outdated = self._counters.failovers, set(self.listeners)
         self._on_deleted()
         for call in self.on_failover:
             call()
-        if self._store.losses != self._losses and self.membership is not None:
-            self._losses = self._store.losses
+        if self._counters.lossy_failovers != self._lossy_failovers and self.membership is not None:
+            self._lossy_failovers = self._counters.lossy_failovers
             self.membership.start_over()  # the worker may own runs again that it has parked or completed
 
     def _reload(self) -> None:
@@ -208,15 +208,14 @@ class ChangeRouter(Interest):
 
     def _pick_up_work(self) -> None:
         """Act on the timers and ready runs that other processes have reported."""
-        store = self._store
-        if store.due_at is not None:
-            due_at, store.due_at = store.due_at, None
+        work = self._store.pending_work
+        if work.due_at is not None:
+            due_at = work.take_due_at()
             if self._worker.accepts:
                 self._timers.note(due_at)
-        if store.ready:
-            predicted = store.predicted  # first: if another run is announced meanwhile, `ready` shows it
-            ready, store.ready = store.ready, 0
-            self._worker.claimer.on_announced(ready, predicted if ready == 1 else None)
+        if work.ready:
+            runs, predicted = work.take_ready()
+            self._worker.claimer.on_announced(runs, predicted)
 
     def notify_deleted(self) -> None:
         """End the listeners of deleted runs, which would otherwise wait forever."""

@@ -187,7 +187,7 @@ class EmbeddedEngine:
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Register as a worker, or only follow changes if `worker` is False."""
         admit = self.worker.claimer.claim_newly_ready if worker else overflow.admit_queued_runs
-        self.store.after = partial(self._before_commit, admit)
+        self.store.before_commit = partial(self._before_commit, admit)
         if worker:
             await self.lifespans.enter()
             self.shutdown.own_programs()
@@ -300,7 +300,7 @@ class EmbeddedEngine:
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
         self._cache_key(state)
-        return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key, state), reply=state.id)
+        return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key) or state, reply=state.id)
 
     def _prepare_start(self, workflow: Workflow[..., Any], options: RunOptions | None) -> None:
         """Let this process's worker get ready for the workflow, and reject functions that no worker would call."""
@@ -387,7 +387,7 @@ class EmbeddedEngine:
             force_sync=True,
             at_once=lambda stored: self.router.watch(stored.key, listener),
         )
-        return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key, state), reply=state.id)
+        return StoredUpdate(self.store.loop_reader, self.store.owned.get(state.key) or state, reply=state.id)
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)

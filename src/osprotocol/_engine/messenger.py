@@ -142,7 +142,7 @@ class Messenger:
             waiter.number, is_new = messages.send_call(transaction, state, message, by, who)
             return (state, is_new), [key] if state.owner is None else []
 
-        failovers = self.store.failovers
+        failovers = self.store.counters.failovers
         (state, must_wait), was_read = await self._commit(call, send), False
         number = waiter.number
         if key not in self.store.owned:
@@ -152,7 +152,8 @@ class Messenger:
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(deadline):
                         await waiter.wakeup.wait()
-                if waiter.answer is not None and self.store.failovers == failovers:  # else numbers may be reused
+                is_same_server = self.store.counters.failovers == failovers  # else numbers may be reused
+                if waiter.answer is not None and is_same_server:
                     return waiter.answer
             is_late = deadline is not None and loop_s(asyncio.get_running_loop()) >= deadline
             waiter.wakeup.clear()

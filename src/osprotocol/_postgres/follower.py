@@ -20,10 +20,14 @@ from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.transaction import PostgresTransaction
 from osprotocol._postgres.wakeup import CallerWakeup
 from osprotocol._postgres.watermark import Horizon, Watermark
+from osprotocol._store.counters import StoreCounters
 from osprotocol._store.interface import Interest
+from osprotocol._store.owned_runs import OwnedRuns
+from osprotocol._store.pending_work import PendingWork
 from osprotocol._store.reader import Need
 from osprotocol._store.rows import event_of_row
 from osprotocol._store.transaction import Change
+from osprotocol._store.worker_status import WorkerStatusCheck
 
 _MAX_REMEMBERED: Final = 100_000
 _MAX_ANNOUNCED: Final = 10_000
@@ -69,16 +73,15 @@ class Follower(ABC):
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
-        self.owned: dict[int, RunState] = {}
-        self.owner: int | None = None
+        self.owned = OwnedRuns()
+        self.pending_work = PendingWork()
+        self.worker_status_check = WorkerStatusCheck()
+        self.counters = StoreCounters()
         self.interest = Interest()
         self.signal_by_run: dict[int, weakref.ref[CallerWakeup]] = {}
-        self.has_external_commits = True
-        self.ready = 0
-        self.predicted: RunState | None = None
         self._new_runs = NewRuns()
-        self.due_at: int | None = None
-        self.external_commits = self.deletions = self.commits = self.failovers = self.losses = 0
+        # Runs whose earlier changes may have passed unread. `watch` adds them, and the listener's thread removes them.
+        self._newly_watched: set[int] = set()
         self._replication = Replication()
         self.watermark = Watermark()
         self.change_queue = ChangeQueue()
@@ -102,7 +105,7 @@ class Follower(ABC):
             payload: their notification; None to scan for changes that were not notified.
             is_polling: no notification reaches this process.
         """
-        failovers = self.failovers
+        failovers = self.counters.failovers
         scanned, touched = self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
@@ -111,15 +114,16 @@ class Follower(ABC):
         self._note_announced(touched)  # before asking what is watched, so that `missed_notification` covers the rest
         if not self.interest.is_interested():
             self._scanned = scanned
-            self.deletions += has_deleted
-            self.external_commits += 1
+            if has_deleted:
+                self.counters.count_deletion()
+            self.counters.count_external_commit()
             return
 
         is_served = _may_concern(payload, self.interest.workflows())
         may_call_back = _may_concern(payload, self.interest.workflows(with_callbacks=True))
         wanted = self._watched_among(set(touched), is_served=may_call_back)
         if not wanted and self._leaves_worker_idle(connection, payload):
-            self.external_commits += 1
+            self.counters.count_external_commit()
             return
         states, events = self._read_since(connection, self._last_seen(wanted, touched))
         work = _work_for_us(connection, payload, is_served=is_served)
@@ -127,14 +131,15 @@ class Follower(ABC):
             self.follow()
 
         with self.lock:
-            if self.failovers != failovers:
+            if self.counters.failovers != failovers:
                 return  # the new server may lack these changes; the next scan finds those that it has
             if payload is None and is_polling:  # no count was sent
                 work = work.estimated_from(self._count_new(touched))
             for key, state in states.items():
                 self._queue_change(state, events.get(key, []))
             self._add_work(work, payload)
-            self.deletions += has_deleted or len(states) < len(wanted)
+            if has_deleted or len(states) < len(wanted):
+                self.counters.count_deletion()
         self._scanned = scanned
         self.wake_readers()
 
@@ -159,7 +164,7 @@ class Follower(ABC):
         return NotifyPayload({key: announced}) if is_behind else None
 
     def _is_waiting_client(self) -> bool:
-        return self.owner is None and self.interest.is_waiting()
+        return self.owned.worker_key is None and self.interest.is_waiting()
 
     def _signal_threads(self, runs: Iterable[int]) -> None:
         """Wake the threads that wait for one of these runs."""
@@ -176,11 +181,11 @@ class Follower(ABC):
 
     def _add_work(self, work: _Work, payload: NotifyPayload | None) -> None:
         if work.ready:
-            self.predicted = None if payload is None or self.ready else self._new_runs.predict(payload)
-        self.ready += work.ready
-        self.due_at = min((at for at in (self.due_at, work.due_at) if at is not None), default=None)
+            predicted = None if payload is None else self._new_runs.predict(payload)
+            self.pending_work.add_ready(work.ready, predicted)
+        self.pending_work.add_timer(work.due_at)
         if work.may_affect_workers:
-            self.has_external_commits = True
+            self.worker_status_check.request()
 
     def _count_new(self, first_by_run: dict[int, int]) -> int:
         """Count the new runs of a scan, each once: scans overlap, and a worker has counted its own at their commit."""
@@ -188,7 +193,7 @@ class Follower(ABC):
         return sum(run not in self._seen_event_by_run for run in self._counted - counted)
 
     def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
-        return self.interest.watched_among(runs, is_served) | (runs & self.owned.keys())
+        return self.interest.watched_among(runs, is_served) | self.owned.among(runs)
 
     def _skip_journal(self, connection: Connection) -> None:
         """Let the next scan begin at the present end of the journal."""
@@ -220,7 +225,7 @@ class Follower(ABC):
 
     def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
         """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
-        if self._has_rested and self.owner is None:
+        if self._has_rested and self.owned.worker_key is None:
             self._skip_journal(connection)
             for signal in filter(None, (reference() for reference in self.signal_by_run.copy().values())):
                 signal.set()
@@ -228,11 +233,11 @@ class Follower(ABC):
             self.watermark.advance(connection)
         horizon = self.watermark.horizon.above(self._scanned.settled)
         rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
-        new = self.interest.newly_watched.copy()  # their notifications may have come too early
+        new = self._newly_watched.copy()  # their notifications may have come too early
         if watched := self._watched_among(new, is_served=False):
             latest = connection.rows("latest_events", (numbers(list(watched)),))
             rows = [(run, last, last) for run, last in latest] + rows
-        self.interest.newly_watched -= new
+        self._newly_watched -= new
         self._has_rested = False
         return horizon, {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
 
@@ -244,15 +249,11 @@ class Follower(ABC):
             return
         self.change_queue.add(state.key, Change(state, fresh))
         self._remember(state)
-        if state.key in self.owned:
-            if state.owner != self.owner:
-                del self.owned[state.key]
-            else:
-                self.owned[state.key] = state
+        self.owned.refresh(state.key, state)
 
     def wake_readers(self) -> None:
         """Signal that something new can be read."""
-        self.external_commits += 1
+        self.counters.count_external_commit()
         self.change_queue.notify()
 
     def last_event(self, key: int, timeout_s: float, connection: Connection) -> Event | None:
@@ -292,7 +293,7 @@ class Follower(ABC):
 
     def _unseen_with_callbacks(self, transaction: PostgresTransaction) -> list[int]:
         """Return the runs that this worker changes before their notification arrives, if callbacks need its events."""
-        lanes = () if self.owner is None else self.interest.workflows(with_callbacks=True)
+        lanes = () if self.owned.worker_key is None else self.interest.workflows(with_callbacks=True)
         if lanes == () or transaction.predicted is not None:
             return []
         stored = (run.state for run in transaction.altered if not run.is_new)
@@ -312,10 +313,10 @@ class Follower(ABC):
         self._seen_event_by_run.update(lost)
         self._newest_seen = 0, 0
         self.owned.clear()
-        self.has_external_commits = True
+        self.worker_status_check.request()
         run, number, at = self._newest_written  # another process may have used its number already
-        self.losses += bool(lost or connection.rows("is_other_event", (run, number, at)))
-        self.failovers += 1
+        has_lost_events = bool(lost or connection.rows("is_other_event", (run, number, at)))
+        self.counters.count_failover(has_lost_events=has_lost_events)
         self.wake_readers()
 
 

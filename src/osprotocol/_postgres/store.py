@@ -78,8 +78,7 @@ class Store(Follower):
         super().__init__()
         self.address = address
         self.clock = clock
-        self.sending: threading.Event | None = None
-        self.after: Callable[[Transaction], None] = lambda transaction: None
+        self.before_commit: Callable[[Transaction], None] = lambda transaction: None
         self.heartbeat = Heartbeat(self._replication)
         self._is_synced = durability != "off"
         self._save = save
@@ -87,6 +86,7 @@ class Store(Follower):
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
+        self._sending: threading.Event | None = None  # only while the event loop is in `wait_until_sending`
         self._takes_turns_until_s = 0.0
         self._had_rare_keys = False
         self._readings: list[PostgresReader] = []
@@ -203,6 +203,13 @@ class Store(Follower):
         if cause is not None and not isinstance(cause, psycopg.Error):
             operation.error = cause  # a signal handler of the caller has raised it
 
+    def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
+        """Call `start_commit`, and block until a commit is about to be sent, or for `timeout_s` at most."""
+        sending = self._sending = threading.Event()
+        start_commit()
+        sending.wait(timeout_s)
+        self._sending = None
+
     def _try(self, group: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
         """Decide and write the whole batch, again after each conflict. Return the error that prevented the commit."""
         precautions = _Precautions()
@@ -257,7 +264,7 @@ class Store(Follower):
         error = current.operations[0].error if is_alone else None
         if error is not None and is_interrupt(error):
             raise error  # it may have cost the connection, and another try would forget it
-        self.after(transaction)
+        self.before_commit(transaction)
         committed = next((sent for sent in precautions.doubtful if sent.transaction.is_in(connection)), None)
         if committed is not None:
             connection.end("ROLLBACK")
@@ -265,7 +272,7 @@ class Store(Follower):
             if transaction.predicted is not None:
                 transaction.identify_predicted(connection.rows("identity_of_run", (transaction.predicted,)))
             gaps = self._read_gaps(connection, transaction)
-            unsent = transaction.notify_payload(self.owner)
+            unsent = transaction.notify_payload(self.owned.worker_key)
         else:
             transaction.check_unchanged()
             gaps = self._read_gaps(connection, transaction)
@@ -310,8 +317,11 @@ class Store(Follower):
         """Commit, and notify other processes in the same round trip. Return the payload that is still unsent."""
         if transaction.has_rows():
             transaction.write()
-        payload, last = transaction.notify_payload(self.owner), transaction.last_statement(is_synced=self._is_synced)
-        if (sending := self.sending) is not None:
+        payload, last = (
+            transaction.notify_payload(self.owned.worker_key),
+            transaction.last_statement(is_synced=self._is_synced),
+        )
+        if (sending := self._sending) is not None:
             sending.set()
         written: Result | None
         if transaction.predicted is not None and last is not None:
@@ -376,8 +386,8 @@ class Store(Follower):
         """Send a heartbeat, read the other workers', and close idle connections. Called on the listener's thread."""
         revision = self.heartbeat.revision
         if not self.heartbeat.beat(connection, self.clock):
-            self.has_external_commits = True
-        if self.heartbeat.revision != revision and self.owner is not None:
+            self.worker_status_check.request()
+        if self.heartbeat.revision != revision and self.owned.worker_key is not None:
             self.wake_readers()
         used = sorted((one for one in self._readings if one is not self.loop_reader), key=attrgetter("used_at"))
         for reader in used[:-1]:
@@ -387,9 +397,9 @@ class Store(Follower):
     def _rest(self) -> None:
         """Keep only one connection, and the clock right. Called regularly on the listener's thread while it rests."""
         self._has_rested = True
-        new = self.interest.newly_watched.copy()
+        new = self._newly_watched.copy()
         if not self.interest.is_waiting():
-            self.interest.newly_watched -= new
+            self._newly_watched -= new
         for reader in self._readings:
             reader.release_if_idle()
         self._writers.close_spare()
@@ -417,7 +427,7 @@ class Store(Follower):
         self._listener.stay_awake(at_least_s)
 
     def watch(self, key: int) -> None:
-        self.interest.newly_watched.add(key)
+        self._newly_watched.add(key)
         if (missed := self.missed_notification(key)) is not None:
             self._listener.repeat(missed)
 

@@ -46,10 +46,14 @@ from osprotocol._sqlite.reader import SqliteReader, load_run
 from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
+from osprotocol._store.counters import StoreCounters
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, Interest, merge_changes
+from osprotocol._store.owned_runs import OwnedRuns
+from osprotocol._store.pending_work import PendingWork
 from osprotocol._store.rows import event_of_row
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.worker_status import WorkerStatusCheck
 from osprotocol._tracing.error_log import ErrorLog
 from osprotocol._values.json import encode
 from osprotocol.errors import (
@@ -96,7 +100,6 @@ class Store:
     dialect = DIALECT
     is_local = True
     is_resting = False
-    sending: threading.Event | None = None
     lag_s = 0.0
     pending_starts: PendingStarts | None = None
 
@@ -117,7 +120,12 @@ class Store:
         self.clock = clock
         self.lock = threading.Lock()
         self.ids = Ids()
-        self.owned: dict[int, RunState] = {}
+        self.owned = OwnedRuns()
+        self.pending_work = PendingWork()
+        self.worker_status_check = WorkerStatusCheck()
+        self.counters = StoreCounters()
+        self.interest = Interest()
+        self.before_commit: Callable[[Transaction], None] = lambda transaction: None
         self._durability = durability
         self._vfs = vfs
         self._process = ForkGuard()
@@ -131,18 +139,8 @@ class Store:
         self._has_turn = False
         self._is_lost = False
         self._undelivered: dict[int, Change] = {}
-        self.has_external_commits = True
         self._errors = ErrorLog()
-        self.ready = 0
-        self.predicted: RunState | None = None  # a search costs no round trip here
-        self.due_at: int | None = None
-        self.external_commits = 0
-        self.interest = Interest()
-        self.commits = 0
-        self.deletions = self.failovers = self.losses = 0
-        self.owner: int | None = None
         self.readings: list[SqliteReader] = []
-        self.after: Callable[[Transaction], None] = lambda transaction: None
         connection = self._connect()
         with translated(path), closed_on_error(connection):
             self.locks = hold(path)
@@ -269,6 +267,10 @@ class Store:
                 merge_changes(self._undelivered, group.external_changes)
                 merge_changes(self._undelivered, group.changes)
 
+    def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
+        """Start the commit without waiting: there is no server to send it to."""
+        start_commit()
+
     def _try(self, group: CommitBatch) -> OSProtocolError | None:
         """One transaction with the whole group; gives what kept it from being committed."""
         operations = group.operations
@@ -285,7 +287,7 @@ class Store:
             for operation in operations:
                 transaction.run(operation)
             transaction.run_grouped(operations)
-            self.after(transaction)
+            self.before_commit(transaction)
             if transaction.has_rows():
                 transaction.write()
             connection.execute("COMMIT")
@@ -424,7 +426,8 @@ class Store:
             # Only now: what could not be read is looked for again.
             self.ids.journal, self.ids.run, self.ids.request, self.ids.log = newest
             self._data_version = version
-            self.has_external_commits = self._opened = True
+            self._opened = True
+            self.worker_status_check.request()
         self._looked_at, self._was_interested = now, is_interested
         return changes
 
@@ -462,15 +465,17 @@ class Store:
 
     def _changed_since(self, connection: apsw.Connection, since: int, newest: int) -> dict[int, Change]:
         touched, wanted = self._runs_since(connection, since, backlog=newest - since)
-        self.external_commits += 1
-        self.deletions += _TOMBSTONE in touched
-        if _TOMBSTONE in touched:  # the events by which we would notice the end of a deleted run are gone too
+        self.counters.count_external_commit()
+        if _TOMBSTONE in touched:
+            self.counters.count_deletion()
+            # The events by which we would notice the end of a deleted run are gone too.
             touched |= {key for key in self.owned if not connection.execute(QUERIES["load_run"], (key,)).fetchall()}
-        mine = wanted | (touched & self.owned.keys())
-        if self.owner is not None:  # a worker looks for all that is ready or due when it joins
-            ready, *due = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
-            self.ready += ready
-            self.due_at = min((at for at in (self.due_at, *due) if at is not None), default=None)
+        mine = wanted | self.owned.among(touched)
+        if self.owned.worker_key is not None:  # a worker looks for all that is ready or due when it joins
+            ready, run_due_at, limit_due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
+            self.pending_work.add_ready(ready)  # without a prediction: a search costs no round trip here
+            self.pending_work.add_timer(run_due_at)
+            self.pending_work.add_timer(limit_due_at)
         changes = {}
         for key in sorted(mine):
             try:
@@ -482,11 +487,7 @@ class Store:
                 happened, state = [], None
             if state is not None:
                 changes[key] = Change(state, happened)
-            if key in self.owned:
-                if state is None or state.owner != self.owner:
-                    del self.owned[key]
-                else:
-                    self.owned[key] = state
+            self.owned.refresh(key, state)
         return changes
 
     def backup(self, target: Path, now: int) -> None:

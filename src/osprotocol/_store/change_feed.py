@@ -84,9 +84,9 @@ class ChangeFeed:
 
     def _poll(self) -> None:
         is_read, store, watch = self._deliver(), self._store, self._watch
-        if is_read and store.commits == self._commits:
+        if is_read and store.counters.commits == self._commits:
             self._needless = 0
-        commits = store.commits, store.external_commits
+        commits = store.counters.commits, store.counters.external_commits
         is_quiet = is_read and (self._is_exact or commits == (self._commits, self._external_commits))
         self._handle, (self._commits, self._external_commits) = None, commits
         is_wanted = not self._stopped and store.interest.is_interested()
@@ -108,7 +108,8 @@ class ChangeFeed:
             with self._errors.guard("cannot see what other processes commit"):
                 changes = self._store.poll()
         if changes is not None:
-            if not self._is_exact and (self._store.ready or self._store.interest.watched_among(set(changes), False)):
+            store = self._store
+            if not self._is_exact and (store.pending_work.ready or store.interest.watched_among(set(changes), False)):
                 self._needless = 0
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)

@@ -10,9 +10,13 @@ from typing import Any, NamedTuple, Protocol
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._store.counters import StoreCounters
+from osprotocol._store.owned_runs import OwnedRuns
+from osprotocol._store.pending_work import PendingWork
 from osprotocol._store.queries import Dialect
 from osprotocol._store.reader import Reader as Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol._store.worker_status import WorkerStatusCheck
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.run import RunStatus
 
@@ -30,16 +34,12 @@ class CommitBatch:
         self.external_changes: dict[int, Change] = {}
 
     def complete(self, transaction: Transaction, store: Store) -> None:
-        """Take the changes of the committed transaction, and update the states that the store's worker owns."""
-        store.commits += 1
+        """Take the changes of the committed transaction, and pass them on to the parts of the store."""
+        store.counters.count_commit()
         self.changes, self.claimed = transaction.committed(), transaction.claimed_runs()
-        for key, (state, _) in self.changes.items():
-            if state.owner is not None and state.owner == store.owner:
-                store.owned[key] = state
-            else:
-                store.owned.pop(key, None)
-        if (due_at := transaction.step_limit_due_at) is not None:
-            store.due_at = min(due_at, store.due_at or due_at)
+        store.owned.apply_commit(self.changes)
+        if transaction.step_limit_due_at is not None:
+            store.pending_work.add_timer(transaction.step_limit_due_at)
 
     def fail(self, transaction: Transaction | None, failure: OSProtocolError, cause: Exception) -> OSProtocolError:
         """Give every operation the failure, and return it. Claims may have committed, so the claimer releases them."""
@@ -112,14 +112,7 @@ class WatchedRuns(NamedTuple):
 
 
 class Interest:
-    """What a process needs to know of other processes' commits; here, everything. Used from any thread.
-
-    Attributes:
-        newly_watched: runs whose earlier changes a store on a server may have let pass. It removes them.
-    """
-
-    def __init__(self) -> None:
-        self.newly_watched: set[int] = set()
+    """What a process needs to know of other processes' commits; here, everything. Used from any thread."""
 
     def is_interested(self) -> bool:
         """Return whether anything on the event loop takes changes."""
@@ -151,107 +144,58 @@ class Interest:
 
 
 class Store(Protocol):
-    """One process's handle on the database of runs.
+    """What the engine needs of a database: one process's handle on it.
+
+    A store commits batches of operations, opens readers, and follows the commits of other processes. What it has
+    learned from commits is in four parts: `owned`, `pending_work`, `worker_status_check` and `counters`. Anyone may
+    read a part's attributes, and only the part assigns them. Each class says who calls it, and what resets it.
 
     Attributes:
-        dialect: its SQL dialect.
-        lock: held during a commit.
-        sending: if there is one, a store on a server sets it when a commit is decided and about to be sent.
-        owner: the key of this process's worker.
-        owned: the runs that this worker owns.
-        after: called at the end of each transaction, before its commit.
-        interest: which changes by other processes matter to this one.
-        has_external_commits: another process has committed since this was set to False.
-        ready: about how many runs other processes have left unclaimed since this was set to 0.
-        predicted: the likely state of that run, if it is a single new one. It has no id yet.
-        due_at: the earliest timer of others' runs, or of a step's limit, that has changed since this was set to None.
-        external_commits, deletions, commits: count commits of other processes, deletions of runs, and own commits
-        failovers, losses: count changes of the server, and those that lost events which this process has seen.
+        interest: says which changes by other processes matter to this one. The engine sets it when it is created.
+        before_commit: called after the operations of each transaction, and again if the batch is decided again. It
+            may add writes. The engine sets it when it begins.
     """
 
-    dialect: Dialect
-    lock: threading.Lock
-    sending: threading.Event | None
-    owner: int | None
-    owned: dict[int, RunState]
-    after: Callable[[Transaction], None]
     interest: Interest
-    has_external_commits: bool
-    ready: int
-    predicted: RunState | None
-    due_at: int | None
-    external_commits: int
-    deletions: int
-    failovers: int
-    losses: int
-    commits: int
+    before_commit: Callable[[Transaction], None]
+
+    # -------------------------------------------------------------------- parts
+
+    @property
+    def owned(self) -> OwnedRuns:
+        """The key of this process's worker, and the cached states of the runs that the worker owns."""
+
+    @property
+    def pending_work(self) -> PendingWork:
+        """The ready runs and timers that the worker has yet to hear of."""
+
+    @property
+    def worker_status_check(self) -> WorkerStatusCheck:
+        """Says whether the worker must read its status and the pauses again."""
+
+    @property
+    def counters(self) -> StoreCounters:
+        """The counts of commits, deletions and failovers."""
+
+    @property
+    def liveness(self) -> Liveness:
+        """Says which workers are alive."""
+
+    # ------------------------------------------------------------- the database
+
+    @property
+    def dialect(self) -> Dialect:
+        """The database's SQL dialect."""
 
     @property
     def path(self) -> Path | None:
         """The database file; None for a server."""
-
-    @property
-    def loop_reader(self) -> Reader:
-        """The reader for queries on the event loop itself."""
-
-    @property
-    def is_local(self) -> bool:
-        """Whether a query on `loop_reader` takes microseconds. If not, that reader is only for rare queries."""
-
-    @property
-    def is_contended(self) -> bool:
-        """Whether processes commit one at a time, and the last commit had to wait for its turn."""
-
-    @property
-    def lag_s(self) -> float:
-        """How long it takes to notice other processes' commits if they have to be polled for; else zero."""
-
-    @property
-    def liveness(self) -> Liveness:
-        """The liveness of workers."""
 
     def check_usable(self) -> None:
         """Raise if the store is closed, or was inherited through a fork."""
 
     def check_file(self, *, closely: bool = True) -> None:
         """Raise if the database was removed or replaced."""
-
-    def commit(self, operations: list[Operation]) -> CommitBatch:
-        """Run all operations in one transaction. Rejected operations get their `error`."""
-
-    def commit_alone(self, operation: Operation) -> None:
-        """Commit one operation on the calling thread, which does not hold `lock`, and not through the `Writer`."""
-
-    async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Return the key and id of the run that a start joins, as the caller's connection sees the queue."""
-
-    async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
-        """Store a run in the transaction of the caller's connection. The flag is False if its id already existed."""
-
-    async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
-        """Add starters to a run that so far exists only in the transaction of that connection."""
-
-    def begin_at_once(self, operations: list[Operation]) -> bool:
-        """Begin the transaction of the next commit. Returns False if that would wait for another process."""
-
-    @property
-    def is_resting(self) -> bool:
-        """Whether it notices no commits of other processes until `follow` is called."""
-
-    def follow(self, at_least_s: float = 0.0) -> None:
-        """Notice the commits of other processes for a while, and then as long as the `interest` waits."""
-
-    def watch(self, key: int) -> None:
-        """Catch up on a run that the `interest` watches from now on."""
-
-    def poll(self) -> dict[int, Change] | None:
-        """Return the changes of other processes; None if they cannot be read right now."""
-
-    def is_behind(self) -> bool:
-        """Return whether there were commits since the last `poll`."""
-
-    def open_reader(self, is_abandoned: Callable[[], bool]) -> Reader:
-        """Open another reader, for any thread. It aborts a query once `is_abandoned` returns True."""
 
     def backup(self, target: Path, now: int) -> None:
         """Copy everything into a new file, as of one commit."""
@@ -264,6 +208,79 @@ class Store(Protocol):
 
     def close(self) -> None:
         """Close all connections. Committed data stays."""
+
+    # ------------------------------------------------------------------ reading
+
+    @property
+    def loop_reader(self) -> Reader:
+        """The reader for queries on the event loop itself."""
+
+    @property
+    def is_local(self) -> bool:
+        """Whether a query on `loop_reader` takes microseconds. If not, that reader is only for rare queries."""
+
+    def open_reader(self, is_abandoned: Callable[[], bool]) -> Reader:
+        """Open another reader, for any thread. It aborts a query once `is_abandoned` returns True."""
+
+    # ------------------------------------------------------------------ writing
+
+    @property
+    def lock(self) -> threading.Lock:
+        """Held during a commit, and while the store takes in the changes of other processes."""
+
+    @property
+    def is_contended(self) -> bool:
+        """Whether processes commit one at a time, and the last commit had to wait for its turn."""
+
+    def begin_at_once(self, operations: list[Operation]) -> bool:
+        """Begin the transaction of the next commit. Returns False if that would wait for another process."""
+
+    def commit(self, operations: list[Operation]) -> CommitBatch:
+        """Run all operations in one transaction. Rejected operations get their `error`. The caller holds `lock`."""
+
+    def commit_alone(self, operation: Operation) -> None:
+        """Commit one operation on the calling thread, which does not hold `lock`, and not through the `Writer`."""
+
+    def wait_until_sending(self, start_commit: Callable[[], None], timeout_s: float) -> None:
+        """Call `start_commit`, and block until a commit is decided and about to be sent to the server.
+
+        Args:
+            start_commit: starts a commit on another thread.
+            timeout_s: the longest wait. A store without a server does not wait at all.
+        """
+
+    # ---------------------------------------- writing in the caller's transaction
+
+    async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
+        """Return the key and id of the run that a start joins, as the caller's connection sees the queue."""
+
+    async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
+        """Store a run in the transaction of the caller's connection. The flag is False if its id already existed."""
+
+    async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
+        """Add starters to a run that so far exists only in the transaction of that connection."""
+
+    # ------------------------------------------------- following other processes
+
+    @property
+    def lag_s(self) -> float:
+        """How long it takes to notice other processes' commits if they have to be polled for; else zero."""
+
+    @property
+    def is_resting(self) -> bool:
+        """Whether the store notices no commits of other processes until `follow` is called."""
+
+    def follow(self, at_least_s: float = 0.0) -> None:
+        """Notice the commits of other processes for a while, and then as long as the `interest` waits."""
+
+    def watch(self, key: int) -> None:
+        """Catch up on a run that the `interest` watches from now on."""
+
+    def poll(self) -> dict[int, Change] | None:
+        """Return the changes of other processes; None if they cannot be read right now."""
+
+    def is_behind(self) -> bool:
+        """Return whether there were commits since the last `poll`."""
 
 
 class WriteWatcher(Protocol):

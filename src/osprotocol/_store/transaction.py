@@ -149,8 +149,9 @@ _NAMING = (*_ANSWERING, Deliver, RefuseAnswer, CarryOver, ReuseRequest)
 class Cache(Protocol):
     """The runs that this process owns, by key."""
 
-    def get(self, key: int, /) -> RunState | None:
-        """Return the run's state; None if this process does not own it."""
+    @property
+    def get(self) -> Callable[[int], RunState | None]:
+        """Returns the run's state; None if this process does not own it."""
 
 
 def _data_of(text: str) -> bytes | None:
@@ -380,7 +381,7 @@ class Transaction(ABC):
         return self.keys(query, argument)
 
     def assume_ready(self, predicted: RunState) -> bool:
-        """Return whether a `Store.predicted` run can be claimed unread. A wrong prediction retries the batch."""
+        """Return whether a `ReadyRuns.predicted` run can be claimed unread. A wrong prediction retries the batch."""
         return False
 
     # ------------------------------------------------------------------ writing

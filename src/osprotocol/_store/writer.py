@@ -9,7 +9,6 @@ next batch.
 from __future__ import annotations
 
 import asyncio
-import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, cast
@@ -276,10 +275,7 @@ class Writer:
         self._finish(batch)
         if len(batch.claimed) >= _MANY_CLAIMS and self._queue and not self._store.is_local:
             # Leave the GIL to the next commit first. Then the server writes it while the claimed runs execute.
-            sending = self._store.sending = threading.Event()
-            self._flush()
-            sending.wait(_HEAD_START_S)
-            self._store.sending = None
+            self._store.wait_until_sending(self._flush, _HEAD_START_S)
 
     async def close(self) -> None:
         """Commit what is queued and end the thread."""

@@ -195,7 +195,7 @@ class Trial:
             except BaseException:
                 await engine.close()
                 raise
-            engine.store.after = partial(self._before_commit, engine.store.after)
+            engine.store.before_commit = partial(self._before_commit, engine.store.before_commit)
             return engine
 
         self._client = await Client(open_engine).open()

@@ -58,7 +58,7 @@ BUGS = (
         "a worker that was evicted claims runs",
         "runs that nobody can take away from a worker that counts as gone",
         "_sqlite/store.py",
-        "self.has_external_commits = self._opened = True",
+        "self._opened = True\n            self.worker_status_check.request()",
         "self._opened = True",
         Node("tests/processes/test_workers.py::test_what_an_evicted_worker_still_writes_is_refused"),
         r"len\(owners\) == 2",

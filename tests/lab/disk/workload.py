@@ -115,9 +115,9 @@ class RecordedStore(MortalStore):
         return connection
 
     def commit(self, operations: list[Operation]) -> CommitBatch:
-        before = self.commits
+        before = self.counters.commits
         group = super().commit(operations)
-        if self.commits > before:
+        if self.counters.commits > before:
             self.recording.committed(self.loop_reader.reader)
         return group
 

@@ -117,7 +117,7 @@ async def test_a_stop_kills_the_group_before_the_run_is_given_up(marker: Path, t
     async with connect(tmp_path / "runs.db", grace=0) as client:
         await hangs.start(marker)
         await until(marker.exists)
-        client._engine.store.after = note  # type: ignore[attr-defined]
+        client._engine.store.before_commit = note  # type: ignore[attr-defined]
     assert at_release == [[]]
 
 

@@ -80,10 +80,10 @@ async def test_that_a_session_is_in_use_is_written_at_most_once_a_minute(tmp_pat
         assert found is not None
         for seconds, written in ((59, 0), (1, 1), (59, 0), (1, 1)):
             await clock.advance(timedelta(seconds=seconds))
-            before = services.engine.store.commits
+            before = services.engine.store.counters.commits
             for _ in range(3):
                 await services.sessions.touch(found.hash)
-            assert services.engine.store.commits - before == written
+            assert services.engine.store.counters.commits - before == written
         again = await services.sessions.find(secret)
         assert again is not None
         assert again.seen_at - found.seen_at == timedelta(minutes=2)
@@ -133,9 +133,9 @@ async def test_a_link_that_does_not_count_signs_nobody_in(tmp_path: Path, how: s
             await services.users.change("ann", password_hash="x", by="root")
         else:
             secret = "0" * 52 if how == "unknown" else "\udc80"
-        before = services.engine.store.commits
+        before = services.engine.store.counters.commits
         assert await services.links.redeem_sign_in(secret) is None
-        assert services.engine.store.commits == before
+        assert services.engine.store.counters.commits == before
 
 
 async def test_a_disabled_person_cannot_sign_in(tmp_path: Path) -> None:

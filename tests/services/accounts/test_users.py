@@ -272,11 +272,11 @@ async def test_that_a_token_was_used_is_written_at_most_once_a_minute(tmp_path: 
         writes, seen = [], []
         for seconds in (0, 30, 29, 1, 59, 1):
             await clock.advance(timedelta(seconds=seconds))
-            before = services.engine.store.commits
+            before = services.engine.store.counters.commits
             for _ in range(5):
                 assert await services.tokens.find(secret) is not None
             await services.engine.writer.drain()
-            writes.append(services.engine.store.commits - before)
+            writes.append(services.engine.store.counters.commits - before)
             seen.append((await services.tokens.all())[0].used_at)
         assert writes == [1, 0, 0, 1, 0, 1]
         assert seen[0] == seen[2] < seen[3] == seen[4] < seen[5]  # type: ignore[operator]

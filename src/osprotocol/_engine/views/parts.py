@@ -92,7 +92,7 @@ class RunFollower(ABC, Generic[T]):
                     self._pause_s = _SOON_S
                     await asyncio.sleep(0)  # or a long stream would block the event loop
                 elif not self.is_over:
-                    await self._wait(must_poll=self._owner not in (None, store.owner))
+                    await self._wait(must_poll=self._owner not in (None, store.owned.worker_key))
                     self._pause_s = min(2 * self._pause_s, _LATER_S)
         finally:
             stop()

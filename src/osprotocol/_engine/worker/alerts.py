@@ -143,7 +143,8 @@ class AlertReporter:
             return
         self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
-            unknown = await worker.readers.read_small(lambda one: _unknown_workflows(one, worker.store.owner, now))
+            owned = worker.store.owned
+            unknown = await worker.readers.read_small(lambda reader: _unknown_workflows(reader, owned.worker_key, now))
             for name in unknown.keys() - self._unknown_workflows.keys():
                 self._notices.unknown_workflow(*unknown[name])
             self._unknown_workflows = unknown

@@ -179,7 +179,7 @@ class Claimer:
     def reread_pauses(self) -> None:
         """Read the pauses in the next commit."""
         if self._host.accepts:
-            self._writer.put_quietly(lambda _: setattr(self._store, "has_external_commits", True))
+            self._writer.put_quietly(lambda _: self._store.worker_status_check.request())
 
     def _search_again(self) -> None:
         self.backlog = True
@@ -379,7 +379,7 @@ class Claimer:
     def _is_registered(self, transaction: Transaction) -> bool:
         """Return whether this worker has not been evicted. Read, with the pauses, after other processes' commits."""
         host = self._host
-        if self._store.has_external_commits:
+        if self._store.worker_status_check.is_due:
             [(status, pauses)] = transaction.rows("worker_status_and_pauses", host.key)
             if pauses != self.pauses.text:
                 self.pauses = Pauses(pauses)
@@ -388,7 +388,7 @@ class Claimer:
                 host.accepts = False
                 host.loop.call_soon_threadsafe(self.on_evicted)
                 return False
-            self._store.has_external_commits = False
+            self._store.worker_status_check.mark_done()
         return True
 
     def _free_slots_in(self, transaction: Transaction | None) -> int:

@@ -109,7 +109,8 @@ class Membership:
             return key
 
         try:
-            self._worker.key = self._store.owner = await self._writer.execute(register)
+            self._worker.key = await self._writer.execute(register)
+            self._store.owned.set_worker(self._worker.key)
             self._revision = None
             self._worker.step_limits.restate_slots(self._worker.key)  # before those of its earlier row are freed
             await self._reap_dead()
@@ -150,7 +151,7 @@ class Membership:
 
     def on_notification(self) -> None:
         """Check the other workers now if the latest notification was about workers."""
-        if self._store.is_local and self._store.has_external_commits:
+        if self._store.is_local and self._store.worker_status_check.is_due:
             self._notice_pauses()
         if self._store.liveness.revision != self._revision and self._worker.accepts and not self._stopped:
             self._check()
@@ -359,7 +360,7 @@ async def evict(store: Store, writer: Writer, readers: ReaderPool, worker_id: st
     def reap_evicted(transaction: Transaction) -> int:
         transaction.check_reply(who)
         count = reap(transaction, key, seen_at, "evicted")
-        store.has_external_commits = True  # it may be this process's own worker, which has to notice
+        store.worker_status_check.request()  # it may be this process's own worker, which has to notice
         transaction.audit("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
         return count
 

@@ -88,10 +88,10 @@ async def test_looking_changes_nothing() -> None:
     async with world() as made, stranger(made) as browser:
         request = await asked(made)
         link = await link_to(made, request)
-        commits, log = made.services.engine.store.commits, await made.actions()
+        commits, log = made.services.engine.store.counters.commits, await made.actions()
         for method in ("GET", "HEAD", "GET"):
             assert (await browser.request(method, link)).status_code == 200
-        assert (made.services.engine.store.commits, await made.actions()) == (commits, log)
+        assert (made.services.engine.store.counters.commits, await made.actions()) == (commits, log)
         assert (await made.question(request.run_id)).status == "open"
 
 

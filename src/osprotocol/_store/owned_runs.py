@@ -1,0 +1,79 @@
+"""`OwnedRuns`: caches the states of the runs that this process's worker has claimed, so that a step needs no read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._store.transaction import Change
+
+
+class OwnedRuns:
+    """The newest committed state of each run that this process's worker owns, by the run's key.
+
+    A missing entry is safe: the transaction then loads the run from the database.
+
+    - A commit of this process adds, replaces or removes entries (`apply_commit`). Uncommitted states never enter.
+    - An entry goes stale when another process changes the run, and `refresh` corrects it. SQLite does so at the start
+      of each transaction, so a transaction sees exact states. PostgreSQL does so when a notification arrives. Until
+      then, a commit that builds on the stale state conflicts with the other process's, and is decided again.
+    - A failed commit, a conflict and a failover `clear` the cache, because the stored states are then uncertain.
+
+    Only the store changes the entries, normally under `Store.lock`. On PostgreSQL, `Store.commit_alone` and a failover
+    do so without the lock. Any thread may look a run up.
+
+    Attributes:
+        worker_key: the key of the worker's row. None in a client, and until the worker has joined.
+        get: returns the state of the run with a key; None if it is not cached.
+    """
+
+    __slots__ = ("_state_by_key", "get", "worker_key")
+
+    def __init__(self) -> None:
+        self.worker_key: int | None = None
+        self._state_by_key: dict[int, RunState] = {}
+        # Every step calls this, and the dictionary's own method costs no Python call.
+        self.get: Callable[[int], RunState | None] = self._state_by_key.get
+
+    def __contains__(self, key: int) -> bool:
+        return key in self._state_by_key
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._state_by_key)
+
+    def among(self, keys: set[int]) -> set[int]:
+        """Return those of `keys` whose runs are cached."""
+        return keys & self._state_by_key.keys()
+
+    def set_worker(self, key: int) -> None:
+        """Cache the runs of the worker with this key from now on. Called on the event loop whenever the worker joins.
+
+        An entry from under the worker's earlier key leaves with the next change of its run.
+        """
+        self.worker_key = key
+
+    def apply_commit(self, changes: dict[int, Change]) -> None:
+        """Cache the runs that a commit of this process leaves with the worker, and forget its other runs."""
+        for key, (state, _) in changes.items():
+            if state.owner is not None and state.owner == self.worker_key:
+                self._state_by_key[key] = state
+            else:
+                self._state_by_key.pop(key, None)
+
+    def refresh(self, key: int, state: RunState | None) -> None:
+        """Replace or remove the entry of a run that another process has changed. This never adds an entry.
+
+        Args:
+            key: the run's key.
+            state: the run's new state; None if the run was deleted or cannot be read.
+        """
+        if key not in self._state_by_key:
+            return
+        if state is None or state.owner != self.worker_key:
+            del self._state_by_key[key]
+        else:
+            self._state_by_key[key] = state
+
+    def clear(self) -> None:
+        """Forget all states. The worker still owns the runs, and the next commit of each caches it again."""
+        self._state_by_key.clear()
