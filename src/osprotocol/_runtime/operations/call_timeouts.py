@@ -6,14 +6,11 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from osprotocol._foundation import debugger
-from osprotocol._foundation.clock import US_PER_MS
 from osprotocol._runtime.core.pools.running_steps import RunningStep
+from osprotocol._runtime.operations.step_timeouts import Countdown
 from osprotocol.errors import StepTimedOutError
 
 T = TypeVar("T")
-_LATE_US = 100 * US_PER_MS
-"""A timer that fires later than this has waited for a blocked loop."""
 
 
 class CallTimeouts:
@@ -53,7 +50,7 @@ class _CallTimer:
 
     def __init__(self, step: RunningStep, timeout_ms: int, scope: asyncio.Timeout) -> None:
         self._step = step
-        self._timeout_ms = timeout_ms
+        self._countdown = Countdown(step.run.owner.clock, timeout_ms)
         self._scope = scope
         self._may_extend = True
 
@@ -61,20 +58,16 @@ class _CallTimer:
         self._start()
 
     def __exit__(self, *exception: object) -> None:
-        self._timer.cancel()
+        self._countdown.cancel()
 
     def _start(self) -> None:
-        clock = self._step.run.owner.clock
-        self._last_stop = debugger.last_stop()
-        self._due_at = clock.now() + self._timeout_ms * US_PER_MS
-        self._timer = clock.call_at(self._due_at, self._fire)
+        self._countdown.start(self._step.run.owner.clock.now(), self._fire)
 
     def _fire(self) -> None:
-        if debugger.is_stopped() or debugger.last_stop() != self._last_stop:
+        if self._countdown.was_debugged():
             self._start()
             return
-        is_late = self._step.run.owner.clock.now() - self._due_at > _LATE_US
-        if is_late and self._may_extend:
+        if self._countdown.is_late() and self._may_extend:
             self._may_extend = False  # the call could not return while the loop was blocked
             self._start()
             return

@@ -1,16 +1,56 @@
-"""`TryTimer`: the timeout and the idle timeout of one try."""
+"""`TryTimer`: the timeout and the idle timeout of one try. `Countdown` also serves the timeouts of single calls."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from osprotocol._definition.options import StepOptions
 from osprotocol._foundation import debugger
-from osprotocol._foundation.clock import US_PER_MS, Timer
+from osprotocol._foundation.clock import US_PER_MS, Clock, Timer
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.pools.running_steps import RunningStep
 
 _LATE_US = 100 * US_PER_MS
 """A timer that fires later than this has waited for a blocked loop."""
+
+
+class Countdown:
+    """A timer on the worker's clock that can tell whether a debugger or a blocked event loop has used up its time.
+
+    Attributes:
+        since: the instant from which it counts, in microseconds.
+        due_at: the instant at which it fires.
+    """
+
+    def __init__(self, clock: Clock, ms: int) -> None:
+        self._clock = clock
+        self._ms = ms
+        self._timer: Timer | None = None
+        self._last_debugger_stop = 0.0
+        self.since = 0
+        self.due_at = 0
+
+    def start(self, since: int, on_due: Callable[[], None]) -> None:
+        """Count from the instant `since`, and then call `on_due`, which may start the countdown again."""
+        self.since = since
+        self.due_at = since + self._ms * US_PER_MS
+        self._last_debugger_stop = debugger.last_stop()
+        self._timer = self._clock.call_at(self.due_at, on_due)
+
+    def cancel(self) -> None:
+        """Stop counting."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def was_debugged(self) -> bool:
+        """Return whether a debugger has stopped the process since the start."""
+        return debugger.is_stopped() or debugger.last_stop() != self._last_debugger_stop
+
+    def is_late(self) -> bool:
+        """Return, in `on_due`, whether the event loop was blocked past the deadline."""
+        return self._clock.now() - self.due_at > _LATE_US
 
 
 class TryTimer:
@@ -38,41 +78,33 @@ class TryTimer:
 
 
 class _Deadline:
-    """One timeout of a try. An idle one counts from the step's last checkpoint or report of progress."""
+    """One timeout of a try. An idle timeout counts from the step's last checkpoint or report of progress."""
 
     def __init__(self, step: RunningStep, branch: Branch, ms: int, stall: Stall, *, is_idle: bool) -> None:
         self._step, self._branch, self._blocked_s = step, branch, stall.blocked_s
         self._ms, self._is_idle = ms, is_idle
         self._clock = step.run.owner.clock
-        self._timer: Timer | None = None
-        self._since = 0
-        self._may_extend = step.slots is None
+        self._countdown = Countdown(self._clock, ms)
+        self._may_extend = step.slots is None  # once, and only for a step that runs on the event loop
 
     def start(self) -> None:
         self._count_from(self._clock.now())
 
     def cancel(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-
-    @property
-    def _due_at(self) -> int:
-        return self._since + self._ms * US_PER_MS
+        self._countdown.cancel()
 
     def _count_from(self, since: int) -> None:
-        self._since, self._last_stop = since, debugger.last_stop()
         self._blocked_before_s = self._blocked_s[self._branch]
-        self._timer = self._clock.call_at(self._due_at, self._fire)
+        self._countdown.start(since, self._fire)
 
     def _fire(self) -> None:
-        step = self._step
-        has_returned_in_time = step.returned_at is not None and step.returned_at <= self._due_at
+        step, countdown = self._step, self._countdown
+        has_returned_in_time = step.returned_at is not None and step.returned_at <= countdown.due_at
         if has_returned_in_time or step.timeout_error is not None:
             return
-        if debugger.is_stopped() or debugger.last_stop() != self._last_stop:
+        if countdown.was_debugged():
             self.start()  # a retry would execute the step a second time, beside the one at the breakpoint
-        elif self._is_idle and step.active_at > self._since:
+        elif self._is_idle and step.active_at > countdown.since:
             self._may_extend = step.slots is None
             self._count_from(step.active_at)  # here, so that a save does not have to wake the event loop
         elif self._may_extend and self._has_waited_for_loop():
@@ -81,9 +113,10 @@ class _Deadline:
         else:
             step.time_out(self._ms, is_idle=self._is_idle)
             assert self._branch.task is not None
-            self._branch.task.cancel()
+            self._branch.task.cancel()  # `Try` takes this back, and raises `step.timeout_error`
 
     def _has_waited_for_loop(self) -> bool:
         """Return whether other code has blocked the event loop past the deadline."""
-        is_own_fault = (self._blocked_s[self._branch] - self._blocked_before_s) * 1_000 > self._ms / 2
-        return not is_own_fault and self._clock.now() - self._due_at > _LATE_US
+        blocked_by_step_ms = (self._blocked_s[self._branch] - self._blocked_before_s) * 1_000
+        is_own_fault = blocked_by_step_ms > self._ms / 2
+        return not is_own_fault and self._countdown.is_late()
